@@ -159,6 +159,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
 
     public func logTime() -> Duration { state.withLock { $0.time } }
 
+    @_disfavoredOverload
     public func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {

@@ -24,6 +24,19 @@ struct ReadGuaranteeTests {
         await cluster.stopAll()
     }
 
+    @Test("A read whose closure cannot throw throws the node's RaftError")
+    func typedError() async throws {
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
+        await cluster.stopAll()
+        do throws(RaftError) {
+            _ = try await leader.read(.linearizable) { $0.values }
+            Issue.record("the read succeeded")
+        } catch {
+            #expect(error.code == .stopped)
+        }
+    }
+
     @Test("The leader of three nodes gets a lease, and promises are durable before they are given (R4, R6)")
     func lease() async throws {
         let cluster = MemoryCluster()

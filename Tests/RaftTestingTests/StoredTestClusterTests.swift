@@ -91,6 +91,20 @@ struct StoredTestClusterTests {
         }
     }
 
+    @Test("A reader's failure is a RaftError if the closure of the read cannot throw, and is unchanged otherwise")
+    func failingReader() async throws {
+        let cluster = TestCluster(StoredList(disk))
+        disk.change { $0.isRotten = true }
+        do throws(RaftError) {
+            _ = try await cluster.read(.stale) { $0.count }
+            Issue.record("the read succeeded")
+        } catch {
+            #expect(error.code == .unconfirmed)
+            #expect(error.message.contains("a wrong checksum"))
+        }
+        await #expect(throws: StorageError.self) { try await cluster.read(.stale) { numbers throws in numbers.count } }
+    }
+
     @Test("Closing closes the state machine, and ends streams and later calls")
     func closing() async throws {
         let cluster = TestCluster(StoredList(disk))

@@ -127,7 +127,8 @@ extension EtcdGateway: MonitoredGateway {
         if !isLocal, await node.status().leader == nil { return Health.noLeader }
         if !isLocal, !options.isReady() { return EtcdError.cannotServe.message }
         do {
-            let status = try await node.read(isLocal ? .stale : .linearizable) { $0.status }
+            // With `throws`, a `StorageError` is not wrapped, and so not reported as a lack of a leader.
+            let status = try await node.read(isLocal ? .stale : .linearizable) { machine throws in machine.status }
             return Health.problem(in: .success(status), for: method)
         } catch {
             return Health.problem(in: .failure(EtcdError(error)), for: method)

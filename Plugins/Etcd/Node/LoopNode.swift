@@ -73,7 +73,9 @@ final class LoopNode {
     func copyState(
         linearizable: Bool, for call: Call? = nil, then: @escaping (Result<KeyValueMachine, any Error>) -> Void
     ) {
-        run(for: call, { try await $0.read(linearizable ? .linearizable : .stale) { $0 } }, then: then)
+        let guarantee: ReadGuarantee = linearizable ? .linearizable : .stale
+        // With `throws`, a `StorageError` is not wrapped, so the gateway does not retry it like a lack of a leader.
+        run(for: call, { try await $0.read(guarantee) { machine throws in machine } }, then: then)
     }
 
     /// Passes the node's status on. Calls share one request, because each takes time on the thread of heartbeats.

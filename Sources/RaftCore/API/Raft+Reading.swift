@@ -31,6 +31,7 @@ extension Raft {
     ///
     /// - Parameter guarantee: how fresh the state must be. Without it, the read is linearizable.
     /// - Throws: `RaftError` as ``query(_:_:)`` does, or what `body` throws.
+    @_disfavoredOverload
     public func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
@@ -86,8 +87,8 @@ extension Raft {
         }
     }
 
-    /// Callback variant of ``read(_:_:)``. The callback runs on the driver's or the state machine's queue, and must not
-    /// block. Unless `readsCopies`, it gets the state machine on a reader's thread, and may block.
+    /// Callback variant of `read`. The callback runs on the driver's or the state machine's queue, and must not block.
+    /// Unless `readsCopies`, it gets the state machine on a reader's thread, and may block.
     /// - Parameter trace: The trace context of the caller.
     package func read(
         _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil, client: ReaderPool.Client = nil,

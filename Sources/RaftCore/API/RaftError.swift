@@ -76,8 +76,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let unlinked = Code(.unlinked)
         /// The proposal was meant for another term (see `RaftNode.propose(_:ifTermIs:)`).
         public static let termChanged = Code(.termChanged)
-        /// The leader did not confirm a follower's read in time, the follower is too far behind, or the read hit
-        /// corruption in the node's state. Retry on another node.
+        /// The leader did not confirm a follower's read in time, the follower is too far behind, or the node's state
+        /// is corrupt or cannot be read. Retry on another node.
         public static let unconfirmed = Code(.unconfirmed)
         /// The state of the node is older than the read allows, or the node has never caught up. Retry on another node.
         public static let tooStale = Code(.tooStale)

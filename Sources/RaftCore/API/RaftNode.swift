@@ -28,6 +28,7 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
     /// that may block unless the state machine has a ``StoredStateMachine/copy()``.
     /// - Parameter guarantee: how fresh the state must be.
     /// - Throws: `RaftError` as a query does, or what `body` throws.
+    @_disfavoredOverload
     func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value
@@ -77,6 +78,35 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
 }
 
 extension RaftNode {
+    // Swift prefers a requirement, or a member of a type, to these overloads, even for a closure that cannot throw. So
+    // the requirement `read` and its public implementations have `@_disfavoredOverload`.
+
+    /// Passes the state to a closure that cannot throw, and returns its result.
+    ///
+    /// - Parameter guarantee: how fresh the state must be.
+    /// - Throws: `RaftError` as a query does; `unconfirmed` also if a state on disk cannot be read.
+    public func read<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) -> Value
+    ) async throws(RaftError) -> Value {
+        // The type selects the requirement, and not this function.
+        let throwing: @Sendable (Machine.Reader) throws -> Value = body
+        do {
+            return try await read(guarantee, throwing)
+        } catch let error as RaftError {
+            throw error
+        } catch {
+            throw RaftError(.unconfirmed, "this node cannot read its state, so ask another node: \(error)")
+        }
+    }
+
+    /// Passes the state to a closure that cannot throw, and returns its result. The state reflects every previously
+    /// acknowledged command.
+    public func read<Value: Sendable>(
+        _ body: @escaping @Sendable (Machine.Reader) -> Value
+    ) async throws(RaftError) -> Value {
+        try await read(.linearizable, body)
+    }
+
     /// Passes the state to `body`, and returns its result. The state reflects every previously acknowledged command.
     public func read<Value: Sendable>(
         _ body: @escaping @Sendable (Machine.Reader) throws -> Value

@@ -121,6 +121,7 @@ extension EmbeddedNode: RaftNode {
         typed.stream(query, guarantee)
     }
 
+    @_disfavoredOverload
     public func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {

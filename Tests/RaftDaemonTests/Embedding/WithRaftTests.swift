@@ -104,6 +104,12 @@ struct WithRaftTests {
         let node = try await withNode { $0 }
         await #expect(throws: RaftError.self) { try await node.propose(1) }
         await #expect(throws: DaemonError.self) { try await node.reload() }
+        do throws(RaftError) {
+            _ = try await node.read(.linearizable) { $0.total }
+            Issue.record("the read succeeded")
+        } catch {
+            #expect(error.code == .stopped)
+        }
     }
 
     @Test("Cancellation and a graceful shutdown reach the body, and not the node", arguments: [false, true])

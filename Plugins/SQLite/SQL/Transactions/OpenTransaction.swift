@@ -65,7 +65,8 @@ actor OpenTransaction {
     static func begin(
         _ mode: StatementKind.Mode, as role: ClientRole, on node: any RaftNode<SQLiteMachine>, foreignKeys: Bool?
     ) async throws -> OpenTransaction {
-        let machine = try await node.read(.stale) { $0.machine }
+        // The closures of reads in this file are `throws`, so that corruption stays a `StorageError` for the client.
+        let machine = try await node.read(.stale) { reader throws in reader.machine }
         let quota: OpenTransactions.Quota = mode == .readOnly || role < .write ? .readOnly : .readWrite
         let transaction = OpenTransaction(
             on: node, machine, isReadOnly: mode == .readOnly, quota: quota, foreignKeys: foreignKeys)
@@ -142,7 +143,7 @@ actor OpenTransaction {
                 try await pinSnapshot()
             } else if case .reading = phase {
                 // The node may have been quarantined since, and the pinned commit must then answer nothing (rule H4).
-                try await node.read(.stale) { _ in }
+                try await node.read(.stale) { _ throws in }
             }
             switch phase {
             case .writing(let lock): return try await holding(lock) { try machine.draft.read(after: writes, body) }
@@ -186,7 +187,7 @@ actor OpenTransaction {
 
     private func pinSnapshot() async throws {
         // A later commit than that of this read is at least as fresh.
-        try await node.read { _ in }
+        try await node.read { _ throws in }
         try checkIsAlive()
         try machine.transactions.takeSlot(for: self, in: quota, machine.options)
         let loan = try machine.database.readers.borrow()
