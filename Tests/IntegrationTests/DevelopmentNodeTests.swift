@@ -40,9 +40,36 @@ extension RealProcesses {
             #expect(late.code == 64 && late.complains(of: "no endpoint", "raftd run --dev"), "\(late)")
         }
 
+        @Test("A daemon needs no file if its variables suffice", .slow)
+        func variables() async throws {
+            let directory = try TemporaryDirectory()
+            let client = "unix:\(directory.path)/client.sock"
+            let environment = [
+                "RAFTD_NODE_ID": "1", "RAFTD_NODE_DATA": "\(directory.path)/1", "RAFTD_CLIENTS_LISTEN": client,
+                "RAFTD_MEMBERS": "1=unix:\(directory.path)/1.sock", "RAFTD_BOOTSTRAP": "true",
+                "RAFTD_RAFT_BOOTSTRAP_DELAY": "0s",
+            ]
+            let checked = try await Ran.program("raftd", ["check"], environment: environment)
+            #expect(checked.code == 0, "\(checked)")
+
+            let node = try ChildProcess([programPath("raftd"), "run"], environment: environment)
+            defer { withExtendedLifetime(directory) { node.kill() } }
+            _ = try await poll("the node accepts a write") { () -> Bool? in
+                try await Ran.program("raftctl", ["--endpoint", client, "put", "a", "1"]).code == 0 ? true : nil
+            }
+            node.signal(SIGTERM)
+            #expect(try await node.waitForExit() == 0)
+
+            let inspected = try await Ran.program("raftd", ["inspect"], environment: environment)
+            #expect(inspected.code == 0, "\(inspected)")
+        }
+
         @Test(
             "A usage error of raftd is one line with the correction",
-            arguments: [(["rnu"], "'raftd run'?"), (["run"], "--dev"), (["run", "--dev", "--config", "a"], "either")])
+            arguments: [
+                (["rnu"], "'raftd run'?"), (["run"], "--dev"), (["run", "--dev", "--config", "a"], "either"),
+                (["check"], "RAFTD_NODE_ID"), (["inspect"], "--config"), (["inspect", "a", "--state"], "--config"),
+            ])
         func usage(arguments: [String], correction: String) async throws {
             let ran = try await Ran.program("raftd", arguments)
             #expect(ran.code == 64 && ran.complains(of: correction), "\(ran)")

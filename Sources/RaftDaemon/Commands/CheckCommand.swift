@@ -10,7 +10,7 @@ struct CheckCommand: DaemonCommand {
 
     @OptionGroup var options: SettingsOptions
 
-    func run(in registry: ModuleRegistry) throws { try Self.check(options.file, registry) }
+    func run(in registry: ModuleRegistry) throws { try Self.check(options.sources, registry) }
 
     static func check(_ settings: RaftSettings, _ registry: ModuleRegistry) throws {
         var configuration = try settings.load(registry)

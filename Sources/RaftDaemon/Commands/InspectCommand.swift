@@ -6,8 +6,8 @@ struct InspectCommand: DaemonCommand {
         commandName: "inspect",
         abstract: InspectOptions.abstract,
         discussion: """
-            Changes nothing. For a storage other than lmdb, use --config. That storage is then opened as at the start \
-            of the node, and so is the state machine with --applied or --state, which need --config.
+            Changes nothing. Without a data directory, the settings name the storage, which may be other than lmdb. \
+            It is then opened as at the start of the node, and so is the state machine with --applied or --state.
 
             Exits 0 if all checksums match, 1 if the directory is corrupt, in use, or not a data directory.
             """)
@@ -23,12 +23,12 @@ struct InspectCommand: DaemonCommand {
     @OptionGroup var options: InspectOptions
 
     func validate() throws {
-        if options.state, config == nil { throw ValidationError("--state needs a configuration file: add --config") }
-        if options.applied, config == nil {
-            throw ValidationError("--applied needs a configuration file: add --config")
-        }
-        if (dataDirectory == nil) == (config == nil) {
+        guard dataDirectory != nil else { return }
+        if config != nil {
             throw ValidationError("name either a data directory, or a configuration file with --config")
+        }
+        if options.state || options.applied {
+            throw ValidationError("--state and --applied need the settings: use --config in place of the directory")
         }
     }
 

@@ -14,8 +14,7 @@ struct RunCommand: DaemonCommand {
             + "data is missing, outdated or a copy and no other member can help, 70 if the node stopped after an error."
     )
 
-    @Option(name: .long, help: ArgumentHelp("The configuration file, in YAML.", valueName: "file"))
-    var config: String?
+    @OptionGroup var options: SettingsOptions
 
     @Flag(
         name: .customLong("dev"),
@@ -25,10 +24,8 @@ struct RunCommand: DaemonCommand {
             """)
     var isDevelopment = false
 
-    @OptionGroup var overrides: OverrideOptions
-
     func validate() throws {
-        guard isDevelopment == (config == nil) else {
+        guard !isDevelopment || options.config == nil else {
             throw ValidationError("use either --config FILE, or --dev for one node without a file")
         }
     }
@@ -42,31 +39,30 @@ struct RunCommand: DaemonCommand {
         signal(SIGHUP, SIG_IGN)
         signal(SIGUSR1, SIG_IGN)
         raiseDescriptorLimit()
-        if let config {
-            let file = overrides.applied(to: .file(config))
-            return try await run(try file.load(registry), in: registry, reloading: file)
+        guard isDevelopment else {
+            return try await run(try options.sources.load(registry), in: registry, reloading: options.sources)
         }
         let setup = try DevelopmentSetup(registry)
         defer { try? setup.removeFiles() }
         let (configuration, banner) = try await setup.configure(
-            settings: overrides.settings, environment: ProcessInfo.processInfo.environment)
+            settings: options.overrides.settings, environment: ProcessInfo.processInfo.environment)
         try await run(configuration, in: registry, reloading: nil, banner: banner)
     }
 
     /// - Parameters:
-    ///   - file: The file that SIGHUP reads again. Without one SIGHUP stops the node, so it exits with its terminal.
+    ///   - sources: The settings that SIGHUP reloads. With nil, SIGHUP stops the node, so it exits with its terminal.
     ///   - banner: The text to print as soon as there is a leader.
     private func run(
-        _ configuration: NodeSettings, in registry: ModuleRegistry, reloading file: RaftSettings?,
+        _ configuration: NodeSettings, in registry: ModuleRegistry, reloading sources: RaftSettings?,
         banner: String? = nil
     ) async throws {
         let service = ServiceEnvironment(variables: ProcessInfo.processInfo.environment)
         let node = try await DaemonNode.start(
             configuration: configuration, registry: registry, service: service, ownsProcess: true)
         // The signals are trapped before the node reports that it is ready.
-        let stop = await UnixSignalsSequence(trapping: [.sigterm, .sigint] + (file == nil ? [.sighup] : []))
+        let stop = await UnixSignalsSequence(trapping: [.sigterm, .sigint] + (sources == nil ? [.sighup] : []))
         var services: [any Service] = [TraceLevelSignal(node: node), MemoryTrimming()]
-        if let file { services.append(Reloading(node: node) { try file.load(registry) }) }
+        if let sources { services.append(Reloading(node: node) { try sources.load(registry) }) }
         async let _ = Self.printBanner(banner, node)
         // A second signal must not interrupt the leadership transfer.
         defer { withExtendedLifetime(stop) {} }

@@ -2,12 +2,14 @@ import ArgumentParser
 
 /// The options that name the configuration file and override settings.
 struct SettingsOptions: ParsableArguments {
-    @Option(name: .long, help: ArgumentHelp("The configuration file, in YAML.", valueName: "file"))
-    var config: String
+    @Option(
+        name: .long,
+        help: ArgumentHelp("The configuration file, in YAML. Optional if the variables suffice.", valueName: "file"))
+    var config: String?
 
     @OptionGroup var overrides: OverrideOptions
 
-    var file: RaftSettings { overrides.applied(to: .file(config)) }
+    var sources: RaftSettings { overrides.applied(to: RaftSettings(file: config)) }
 }
 
 /// The option `--set`.

@@ -34,12 +34,12 @@ struct ConfiguredNode<Program: Daemon>: NodeArguments {
 
     func node() throws -> StoppedNode {
         let registry = try RootCommand<Program>.registry()
-        return try StoppedNode(options.file.load(registry), registry)
+        return try StoppedNode(options.sources.load(registry), registry)
     }
 
     func machineType() throws -> any StateMachine.Type {
         let registry = try RootCommand<Program>.registry()
-        return try registry.machine(options.file.load(registry).machineModule).type
+        return try registry.machine(options.sources.load(registry).machineModule).type
     }
 }
 

@@ -58,10 +58,19 @@ public struct RaftSettings: Sendable {
         let path = fileOption ?? fileVariable ?? file
         // A daemon always reads the variables that begin with its name.
         let readsVariables = variablePrefix != nil || !registry.isEmbedded
-        return try NodeSettings(
-            yaml: try path.map(Self.read), path: path ?? "", settings: setOptions,
-            overrides: overrides.map { "\($0)=\($1)" }.sorted(), environment: readsVariables ? variables : [:],
-            registry: registry)
+        do {
+            return try NodeSettings(
+                yaml: try path.map(Self.read), path: path ?? "", settings: setOptions,
+                overrides: overrides.map { "\($0)=\($1)" }.sorted(), environment: readsVariables ? variables : [:],
+                registry: registry)
+        } catch let error as SettingsError where error.key == "node.id" && error.origin == nil {
+            // This is the first required key, so a daemon without a file probably has no settings at all.
+            guard path == nil, !registry.isEmbedded else { throw error }
+            let variable = registry.table.variablePrefix + "NODE_ID"
+            throw SettingsError(
+                key: error.key,
+                "is not given: use --config FILE, or variables such as \(variable); for development, use run --dev")
+        }
     }
 
     private static func read(_ path: String) throws -> String {
