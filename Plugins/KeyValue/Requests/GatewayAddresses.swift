@@ -2,6 +2,7 @@ import RaftCore
 public import RaftMembership
 
 /// The addresses at which clients reach the gateway of one node. Members know them only through the store.
+@_documentation(visibility: internal)
 public struct GatewayAddresses: Hashable, Sendable {
     public var node: NodeID
     /// At most 16 addresses of at most 512 bytes, in the form that the gateway's clients expect.

@@ -2,6 +2,7 @@ public import RaftTracing
 
 /// A type-erased state machine whose commands and outputs are bytes. Daemons use it for the state machine that their
 /// settings name.
+@_documentation(visibility: internal)
 public struct AnyStateMachine: StreamingStateMachine, StateMachineWrapper {
     private var machine: any StateMachine
 

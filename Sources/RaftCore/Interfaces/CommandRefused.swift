@@ -11,7 +11,7 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
     private(set) var value: [UInt8]?
     /// The reason why the output of an applied command could not be encoded; nil for a real refusal.
     ///
-    /// ``AnyStateMachine`` reports that with this type, because any other error would halt it.
+    /// `AnyStateMachine` reports that with this type, because any other error would halt it.
     private(set) var outputFailure: String?
 
     /// The largest size of `value`. Client sessions keep refusals, even when they have no capacity for outputs.

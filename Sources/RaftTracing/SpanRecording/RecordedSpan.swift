@@ -2,6 +2,7 @@ import Synchronization
 public import Tracing
 
 /// A span of a ``SpanRecorder``. If its trace is not sampled, it records nothing and only passes on its context.
+@_documentation(visibility: internal)
 public final class RecordedSpan: Tracing.Span {
     /// The maximum number of fields, and of links, that a span keeps.
     static let maximumFields = 64
