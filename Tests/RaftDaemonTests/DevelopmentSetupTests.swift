@@ -1,4 +1,5 @@
 import FoundationEssentials
+import RaftCore
 import RaftKeyValue
 import RaftPlatform
 import Testing
@@ -21,6 +22,7 @@ struct DevelopmentSetupTests {
             let (configuration, banner) = try await setup.configure(
                 settings: ["gateways.two.maximumConnections=5", "node.data=/kept"], environment: [:])
             #expect(configuration.gateways == ["one", "two"] && configuration.dataDirectory == "/kept")
+            #expect(!configuration.raft.verifiesReplay)
             let addresses = configuration.listeningGateways.flatMap(\.listen) + configuration.metricsListen
             #expect(Set(addresses).count == 3)
             for address in addresses {

@@ -53,7 +53,7 @@ final class DevelopmentSetup {
         var preset = [
             "cluster=dev", "node.id=1", "node.data=\(folder.path)/data", "members=1=unix:\(folder.path)/peer.sock",
             "bootstrap=true", "clients.listen=unix:\(folder.clientSocket)", "tracing.level=warning",
-            "raft.bootstrapDelay=0s", "metrics.listen=tcp:127.0.0.1:\(ports[0])",
+            "raft.bootstrapDelay=0s", "raft.verifyReplay=false", "metrics.listen=tcp:127.0.0.1:\(ports[0])",
         ]
         func load(_ preset: [String]) throws(SettingsError) -> NodeSettings {
             try NodeSettings(

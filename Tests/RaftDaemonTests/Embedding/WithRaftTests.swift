@@ -243,6 +243,25 @@ struct WithRaftTests {
         #expect(loaded.raft.heartbeatInterval == .milliseconds(20))
     }
 
+    @Test("The guide's settings for development run one node, which does not verify its replay (C20)", .slow)
+    func development() async throws {
+        let lines = try Article("Sources/RaftCore/Documentation.docc/Embedding.md").text.split(separator: "\n")
+        var settings = RaftSettings(environmentPrefix: "COUNTER", overrides: ["tracing.sink": "test"])
+        settings.variables = [:]
+        for line in lines where line.hasPrefix("export COUNTER_") {
+            for assignment in line.split(separator: " ").dropFirst() {
+                let parts = assignment.split(separator: "=", maxSplits: 1).map { String($0) }
+                settings.variables[parts[0]] = parts[1].replacing("counter/", with: directory.path + "/counter/")
+            }
+        }
+        #expect(try load(settings).raft.verifiesReplay == false)
+        #expect(try await withNode(settings) { try await $0.propose(5) } == 5)
+        #expect(try await withNode(settings) { try await $0.propose(5) } == 10)
+
+        try FileManager.default.removeItem(atPath: directory.path + "/counter")
+        #expect(try await withNode(settings) { try await $0.propose(5) } == 5)
+    }
+
     @Test("Without a prefix, no variable is read")
     func noVariables() throws {
         var settings = settings()
