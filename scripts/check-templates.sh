@@ -1,7 +1,7 @@
 #!/bin/bash
-# Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; and loads the
-# manifests of the guides. All share what is built of this package. They have the traits of `make test-all`,
-# so in its folder no module of another package is built again.
+# Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; runs the README's
+# commands; and loads the manifests of the guides. All share what is built of this package, with the traits of RAFTD.
+# RAFTD must be in a build folder of this checkout, so that the packages depend on it.
 #
 # usage: scripts/check-templates.sh RAFTD --scratch-path DIRECTORY [OPTION…]    options of `swift build`; an absolute path
 set -euo pipefail
@@ -15,13 +15,23 @@ mkdir -p .build/templates
 cd .build/templates
 for kind in machine storage transport sink gateway; do
     rm -rf "my-$kind"
-    "$raftd" new "$kind" "my-$kind" --package "$package" >/dev/null
+    "$raftd" new "$kind" "my-$kind" >/dev/null
     echo "-- $kind"
     swift build --package-path "my-$kind" "$@" --build-tests
     swift test --package-path "my-$kind" "$@" --skip-build
     program=$(swift build --package-path "my-$kind" "$@" --show-bin-path)/my-$kind-daemon
     "$program" check --config "my-$kind/node.yaml"
 done
+
+echo "-- the README"
+(
+    rm -rf event-file
+    options=("$@")
+    # Uses the program and the folder that are already built.
+    swift() { if [ "$1 $2" = "run raftd" ]; then "$raftd" "${@:3}"; else command swift "$@" "${options[@]}"; fi; }
+    eval "$(sed -n '/^## Extend/,/^## /{/^swift /p}' "$package/README.md")"
+    "$(swift build --show-bin-path)/event-file-daemon" check --config node.yaml
+)
 
 for guide in Embedding ThreeHosts; do
     echo "-- the guide $guide"

@@ -75,10 +75,35 @@ struct PackageTemplateTests {
         #expect(daemon.contains("static let modules = RaftModule.raftd + ["))
     }
 
-    @Test("The manifest enables the traits of the installed programs")
-    func traits() throws {
-        let makefile = try String(contentsOfFile: packageDirectory + "/Makefile", encoding: .utf8)
-        #expect(makefile.contains("\nHEAVY_TRAITS := \(PackageTemplate.traits.joined(separator: ","))\n"))
+    @Test("The manifest enables the traits of the running program, and no others")
+    func traits() {
+        var expected: Set<String> = []
+        #if Journald
+        expected.insert("Journald")
+        #endif
+        #if TLS
+        expected.insert("TLS")
+        #endif
+        #if Etcd
+        expected.insert("Etcd")
+        #endif
+        #if SQLite
+        expected.insert("SQLite")
+        #endif
+        #expect(Set(PackageTemplate.traits) == expected)
+    }
+
+    @Test(
+        "A program in a build folder of a checkout finds that checkout",
+        arguments: [".build/x86_64-unknown-linux-gnu/debug", ".build-test/debug", ".build/static/release"])
+    func checkout(folder: String) {
+        #expect(PackageTemplate.checkout(ofProgram: "\(packageDirectory)/\(folder)/raftd") == packageDirectory)
+    }
+
+    @Test("An installed program, and the daemon of another package, have no checkout")
+    func noCheckout() {
+        #expect(PackageTemplate.checkout(ofProgram: "/usr/bin/raftd") == nil)
+        #expect(PackageTemplate.checkout(ofProgram: "\(packageDirectory)/mine/.build/debug/mine-daemon") == nil)
     }
 
     @Test("It rejects the name of a module of raftd, unless that is of another kind")
@@ -123,7 +148,7 @@ struct PackageTemplateTests {
         func manifest(_ package: String) throws -> String {
             try #require(PackageTemplate(.machine, named: "counter", package: package).files.first).text
         }
-        let traits = #"traits: [.defaults, "TLS", "Etcd", "SQLite"]"#
+        let traits = "traits: \(PackageTemplate.traits)"
         let remote = try manifest("https://example.org/forks/Swift-Raft.git")
         #expect(
             remote.contains(

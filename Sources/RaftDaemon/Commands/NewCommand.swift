@@ -15,19 +15,18 @@ struct NewCommand: DaemonCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The folder or the URL of swift-raft, on which the package depends. (default: \(PackageTemplate.address))",
+            "The folder or the URL of swift-raft, on which the package depends.",
+            discussion: "Default: the checkout whose build folder holds this program, or \(PackageTemplate.address).",
             valueName: "path-or-url"))
     var package: String?
 
     func run(in registry: ModuleRegistry) throws {
         let template = try PackageTemplate(
-            kind, named: name, package: package ?? PackageTemplate.address, beside: registry.modules)
+            kind, named: name, package: package ?? PackageTemplate.defaultPackage, beside: registry.modules)
         try template.write(to: name)
         for file in template.files { printText("\(name)/\(file.path)\n") }
         if package == nil {
-            printText(
-                "It depends on \(PackageTemplate.address), \(PackageTemplate.requirement). \(registry.daemon) was "
-                    + "built with this address. Use --package for another one.\n")
+            printText("It depends on \(template.dependencyDeclaration). Use --package for another folder or URL.\n")
         }
         printText("Now try: cd \(name) && swift test\n")
     }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import RaftPlatform
 
 /// The package that the command `new` writes: a module, its test, and a daemon that is `raftd` with that module.
 package struct PackageTemplate: Sendable {
@@ -61,6 +62,8 @@ package struct PackageTemplate: Sendable {
     var type: String { name.split(separator: "-").map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined() }
     /// The dependency on swift-raft.
     private let dependency: Dependency
+    /// The line of the manifest that names swift-raft and its traits.
+    var dependencyDeclaration: String { dependency.declaration }
 
     /// - Parameters:
     ///   - name: Lower-case letters, digits and single hyphens.
@@ -206,8 +209,9 @@ package struct PackageTemplate: Sendable {
         swift test
         ```
 
-        `Package.swift` enables the traits of the installed `raftd`. If your cluster uses no TLS, no etcd clients or no
-        SQL, remove that trait, and the first build is minutes shorter.
+        `Package.swift` enables the traits of the `raftd` that wrote it. Your cluster may need `TLS`, `Etcd` or
+        `SQLite`; each makes the first build minutes longer. With two or more traits, set
+        `SWIFT_DETERMINISTIC_HASHING=1` for `swift`, or SwiftPM may rebuild all of swift-raft whenever you add a file.
 
         ## Try it
 
@@ -294,11 +298,45 @@ package struct PackageTemplate: Sendable {
 
         """
 
-    /// The traits with which `make install` and `make deb` build `raftd`, besides the default ones.
-    package static let traits = ["TLS", "Etcd", "SQLite"]
+    /// The traits that add features to this program. A new daemon has the same, so that it can replace this one.
+    package static var traits: [String] {
+        var traits: [String] = []
+        #if Journald
+        traits.append("Journald")
+        #endif
+        #if TLS
+        traits.append("TLS")
+        #endif
+        #if Etcd
+        traits.append("Etcd")
+        #endif
+        #if SQLite
+        traits.append("SQLite")
+        #endif
+        return traits
+    }
 
     /// The Debian packages that a build with these traits needs.
-    private static let libraries = "liblmdb-dev libsystemd-dev libnghttp2-dev libcrypt-dev libsqlite3-dev pkg-config"
+    private static var libraries: String {
+        let byTrait = ["Journald": "libsystemd-dev", "Etcd": "libnghttp2-dev libcrypt-dev", "SQLite": "libsqlite3-dev"]
+        let optional: [String] = traits.compactMap { byTrait[$0] }
+        return (["pkg-config", "liblmdb-dev"] + optional).joined(separator: " ")
+    }
+
+    /// The checkout of swift-raft whose build folder holds this program, or else the address of swift-raft.
+    static var defaultPackage: String {
+        let program = Platform.executablePath.flatMap { try? FileManager.default.destinationOfSymbolicLink(atPath: $0) }
+        return program.flatMap { checkout(ofProgram: $0) } ?? address
+    }
+
+    /// Returns the checkout of swift-raft that has `path` in a build folder, such as `.build`; nil if there is none.
+    package static func checkout(ofProgram path: String) -> String? {
+        let names = path.split(separator: "/")
+        guard let build = names.lastIndex(where: { $0.hasPrefix(".build") }) else { return nil }
+        let folder = "/" + names[..<build].joined(separator: "/")
+        // The build folder of a user's daemon is in the user's package.
+        return FileManager.default.fileExists(atPath: "\(folder)/Sources/RaftdModules") ? folder : nil
+    }
 
     /// The address of swift-raft, as this program was built.
     package static let address = "https://github.com/swift-raft/swift-raft"
@@ -323,7 +361,8 @@ private struct Dependency: Sendable {
     /// - Parameter package: A folder, or the URL of a Git repository.
     init(_ package: String) throws(DaemonError) {
         var path = package
-        let traits = "traits: [.defaults\(PackageTemplate.traits.map { ", \"\($0)\"" }.joined())]"
+        let names = PackageTemplate.traits.map { "\"\($0)\"" }.joined(separator: ", ")
+        let traits = "traits: [\(names)]"
         if package.contains("://") || package.hasPrefix("git@") {
             declaration = ".package(url: \"\(package)\", \(PackageTemplate.requirement), \(traits))"
         } else {

@@ -6,7 +6,7 @@
 #
 #   Tests/EndToEnd/system/plugin.sh DIRECTORY-OF-PROGRAMS [OPTION...]
 #
-# The daemon is built as the README says. With options of `swift build`, it is built with these instead, for example in
+# The daemon is built as the guide says. With options of `swift build`, it is built with these instead, for example in
 # the folder of `make test-all`. PLUGIN_DAEMON=FILE is such a daemon that is already built.
 #
 # Needs root and systemd-nspawn. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
