@@ -6,14 +6,17 @@ public import RaftCore
 /// A connection is a swift-nio channel that carries bytes in order, as TCP and TLS do. The framework adds its handler
 /// behind yours. That handler performs the handshake, encodes and validates messages, bounds the send queue, and
 /// reconnects after a failure. <doc:WritingATransport> shows a whole transport.
+///
+/// You pass each channel to an `initializer`, from any thread, after you have added your own handlers and before any
+/// byte from the peer leaves them. The channel may already be active, as after an HTTP upgrade. It must run on the
+/// event loop that you are given: otherwise the connection fails, and the node logs why.
 public protocol ChannelProvider: Sendable {
     /// Listens at an address of this node.
     ///
     /// - Parameters:
     ///   - address: One of the addresses that the transport was given.
-    ///   - eventLoop: The event loop for the listening channel and for all accepted ones.
-    ///   - initializer: Prepares an accepted channel. Call it from `childChannelInitializer`, after you have added
-    ///     handlers of your own.
+    ///   - eventLoop: The event loop for accepted channels.
+    ///   - initializer: Takes over an accepted channel. Usually called from `childChannelInitializer`.
     /// - Returns: The listening channel. The framework closes it when the node stops.
     /// - Throws: A one-line error that says why nothing can listen there.
     func listen(
@@ -26,9 +29,10 @@ public protocol ChannelProvider: Sendable {
     /// - Parameters:
     ///   - address: The address as the cluster's configuration has it.
     ///   - eventLoop: The event loop for the new channel.
-    ///   - initializer: Prepares a channel. Call it from `channelInitializer`, after you have added handlers of your
-    ///     own. You may open several channels: the first one that becomes active is used.
-    ///   - failed: Receives the error if no connection can be made. Call it once, from any thread.
+    ///   - initializer: Takes over a channel. Usually called from `channelInitializer`. You may open several channels:
+    ///     the first one that is active is used.
+    ///   - failed: Receives the error if no connection can be made, or if it closes before the node has taken it over.
+    ///     The node does not retry until then. Call it once, from any thread; it is ignored after the handshake.
     func connect(
         to address: String, eventLoop: any EventLoop,
         initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>,

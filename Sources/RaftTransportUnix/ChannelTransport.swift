@@ -91,12 +91,13 @@ package final class ChannelTransport: Transport {
     }
 
     private func listen(on address: String) async throws(TransportError) {
+        let handover = ChannelHandover(
+            eventLoop: eventLoop,
+            addHandler: { [connections] accepted in try connections.value.accept(accepted, on: address) },
+            reportForeignLoop: { [trace] error in trace.refusedConnection(error.message) })
         let channel: any Channel
         do {
-            channel = try await provider.listen(on: address, eventLoop: environment.eventLoop) {
-                [connections] channel in
-                channel.eventLoop.makeCompletedFuture { try connections.value.accept(channel, on: address) }
-            }
+            channel = try await provider.listen(on: address, eventLoop: eventLoop) { handover.initialize($0) }
         } catch {
             throw error as? TransportError ?? TransportError("cannot listen on address \(address): \(error)")
         }

@@ -98,7 +98,6 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     // MARK: Events of the channel
 
     func handlerAdded(context: ChannelHandlerContext) {
-        precondition(!context.channel.isActive, "a channel provider calls `initializer` before the channel is active")
         self.context = context
         // Larger reads than NIO's default when entries stream in. Fails for a closed channel only.
         try? context.channel.syncOptions?.setOption(

@@ -221,8 +221,7 @@ final class PeerConnections {
 
     /// Connects to `address`.
     /// - Parameters:
-    ///   - makeHandler: Makes the handler of a channel before the channel's first event. Throws if it is not wanted any
-    ///     more.
+    ///   - makeHandler: Makes the handler of a channel. Throws if it is not wanted any more.
     ///   - failed: Takes the reason if no connection is made. Called on the event loop.
     func connect(
         to address: String, makeHandler: @escaping () throws -> any ChannelHandler,
@@ -230,15 +229,13 @@ final class PeerConnections {
     ) {
         let makeHandler = NIOLoopBound(makeHandler, eventLoop: eventLoop)
         let failed = NIOLoopBound(failed, eventLoop: eventLoop)
-        provider.connect(
-            to: address, eventLoop: eventLoop,
-            initializer: { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(makeHandler.value())
-                }
-            },
-            // Not by the event loop itself, which may have shut down by then.
-            failed: { [answers] error in answers.execute { failed.value(error) } })
+        // Not by the event loop itself, which may have shut down by then.
+        let report: @Sendable (any Error) -> Void = { [answers] error in answers.execute { failed.value(error) } }
+        let handover = ChannelHandover(
+            eventLoop: eventLoop,
+            addHandler: { channel in try channel.pipeline.syncOperations.addHandler(makeHandler.value()) },
+            reportForeignLoop: { error in report(error) })
+        provider.connect(to: address, eventLoop: eventLoop, initializer: { handover.initialize($0) }, failed: report)
     }
 
     /// Serves a channel that another node has opened to `address`.
