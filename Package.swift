@@ -260,7 +260,7 @@ let development: [Target] = [
         name: "GuideTests",
         dependencies: [
             "HTTPService", "FileStorage", "StockDaemon", "RaftKeyValue", "RaftSimulation", "RaftCrashRecorder",
-            "TestHelpers",
+            "TestHelpers", .product(name: "NIOWebSocket", package: "swift-nio"),
         ], packageAccess: false),
     tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
     tests(
