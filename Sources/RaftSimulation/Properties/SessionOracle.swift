@@ -62,7 +62,8 @@ struct SessionOracle {
         if let call = extensions.forwarded {
             fates[entry.firstIndex] = decide(call, at: entry.firstIndex)
             // A command that exceeds its budget has no result yet, so its serial comes again (rule C21).
-            if fates[entry.firstIndex] == .executed, HeavyWrite(in: entry)?.exceedsBudget == true {
+            // During a switch of the library it is not run, and the refusal is its result (rule C17).
+            if fates[entry.firstIndex] == .executed, !isSwitching, HeavyWrite(in: entry)?.exceedsBudget == true {
                 forwarded[Forwarded(run: call.run, serial: call.serial)] = nil
             }
             // The leader's rejection of such a command takes its serial, and has nothing to apply.
