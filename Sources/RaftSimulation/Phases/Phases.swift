@@ -18,6 +18,8 @@ package enum PhaseException: String, CaseIterable, Sendable {
     case lostQuorum
     /// States have diverged, and nodes that were restarted with another executable wait for an operator (rule H7).
     case divergedOnProbation
+    /// A node of the established release has diverged, and so got a correct one of the core quarantined (rule C16).
+    case divergedReference
     /// The state has outgrown the disk of a voter, so the cluster admits only commands that free space (rule D15).
     case outgrownDisk
     /// A survivor of the losses that the status has promised has a fault that no node could know of (rule H2).
@@ -226,15 +228,17 @@ final class Phases {
 
     /// The end of the present phase.
     ///
-    /// A minute and four health limits cover the timers of the safeguards, and the waits of the phase itself. Four
-    /// elections may fail at the longest backoff (rule V18). Each entry and each chunk of a snapshot may need a round
-    /// trip of its own.
+    /// A minute and four health limits cover the timers of the safeguards, and the waits of the phase itself. A leader
+    /// may wait five times `diskStall` for its disk (rule D5), and four elections may fail at the longest backoff (rule
+    /// V18). Each entry and each chunk of a snapshot may need a round trip of its own.
     private var deadline: Instant {
         let options = core.options
         let bytes = nodes.count * properties.largestSnapshot
         let roundTrips = UInt64(max(0, backlog) + bytes / options.raft.snapshotChunkBytes)
         let throttle = options.raft.snapshotRate == 0 ? 0 : UInt64(bytes * 1_000_000_000 / options.raft.snapshotRate)
-        return start + 60_000_000_000 + 4 * healthLimit + 4 * 32 * properties.engineOptions.electionTimeout.upperBound
+        let engine = properties.engineOptions
+        let succession = 5 * engine.diskStall + 4 * 32 * engine.electionTimeout.upperBound
+        return start + 60_000_000_000 + 4 * healthLimit + succession
             + roundTrips * (10_000_000 + options.applyDelay.upperBound) + throttle
     }
 
@@ -294,6 +298,9 @@ final class Phases {
         if !unawareSurvivors.isEmpty { return .latentFault }
         let isChangeEarly = nodes.allSatisfy { $0.configuredAt < start + healthDeadline }
         if victims.isEmpty, hadCoreQuorum, !hasCoreQuorum, isChangeEarly { return .lateChange }
+        let blamed = membership.audit.verdicts.filter { $0.phase == .held && $0.blamedRelease != nil }.map(\.node)
+        let isWronglyBlamed = nodes.contains { $0.isInCore && blamed.contains($0.id) && !hasDiverged($0) }
+        if isWronglyBlamed, nodes.contains(where: hasDiverged) { return .divergedReference }
         // The others excuse only that the cluster is not writable. Calls must succeed all the same.
         guard !probes.isEmpty, probes.allSatisfy(\.hasSucceeded) else { return nil }
         let voters = members.filter { membership.isVoter($0.id) && $0.isUp }

@@ -59,6 +59,18 @@ struct EstablishedReleaseTests {
         #expect(cluster.audit.establishedRelease == 1)
     }
 
+    @Test("The only old voter of a comparison quarantines an upgraded node, even if it is the corrupt one (C16)")
+    func corruptReference() throws {
+        var cluster = try AuditedCluster()
+        cluster.upgrade(3, to: 2)
+        cluster.offline = [2]
+        cluster.compare("x-a")
+        #expect(cluster.audit.verdicts.allSatisfy { $0.phase == .held })
+        withKnownIssue("two states that differ do not show which is right") {
+            #expect(!cluster.audit.isQuarantined(3))
+        }
+    }
+
     @Test("A release that has diverged passes no later comparison, on any node, until an operator allows it (H7)")
     func blamed() throws {
         var cluster = try AuditedCluster("vvvll")
