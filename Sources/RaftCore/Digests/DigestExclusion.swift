@@ -43,6 +43,9 @@ extension StateAudit {
             }
         }
 
+        // A state that cannot be decoded is no valid equal of one that the established release can decode.
+        let isDecodable = values.contains { $0.digest.isReproducible == true && !isOtherRelease($0.status.executable) }
+
         // Equal digests need no proof. Different ones are evidence only if equal states would have equal digests.
         // Those that are known to prove nothing go first, because the rest may then agree without a retest.
         let doubts: [(Bool?, DigestExclusion)] = [(false, .irreproducible), (nil, .untested)]
@@ -50,6 +53,7 @@ extension StateAudit {
             let compared = values.filter { excluded[$0.status.node] == nil }
             guard Set(compared.map { $0.digest.digest }).count > 1 else { break }
             for (status, digest) in compared where digest.isReproducible == isReproducible {
+                guard !isDecodable || digest.isUndecodable == nil else { continue }
                 excluded[status.node] = exclusion
             }
         }

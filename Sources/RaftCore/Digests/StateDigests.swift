@@ -36,6 +36,8 @@ package struct IndexedDigest: Hashable, Codable, Sendable {
     package var isRetest: Bool?
     /// Whether equal states have equal digests; nil without a value, and for a `Codable` state that was not tested.
     package var isReproducible: Bool?
+    /// True if `isReproducible` is false only because the state could not be decoded; else nil.
+    package var isUndecodable: Bool?
     /// The ``SnapshotView/digestFormat``; nil without a value.
     package var format: Int?
     /// The time that the computation has taken, with its pauses; nil unless it has completed or failed.
@@ -183,7 +185,9 @@ final class StateDigests: Sendable {
                 let format = try view.computeDigestFormat(onProgress: { try willHash(0) })
                 // A test that fails is short. Repeating it saves a retest after each scrub, and keeps the warning up.
                 if work.kind == .retest || wasIrreproducible {
-                    result.isReproducible = try view.survivesRoundTrips(onProgress: { try willHash(0) })
+                    let survives = try view.survivesRoundTrips(onProgress: { try willHash(0) })
+                    result.isReproducible = survives == true
+                    result.isUndecodable = survives == nil ? true : nil
                 }
                 result.format = format
             } else {
@@ -202,9 +206,10 @@ final class StateDigests: Sendable {
         }
     }
 
-    /// Whether the last digest was not reproducible.
+    /// Whether the last digest was not reproducible. An undecodable state is judged only in a retest, by all members.
     private var wasIrreproducible: Bool {
-        state.withLock { state in state.results.last(where: { $0.digest.hash != nil })?.isReproducible == false }
+        let last = state.withLock { state in state.results.last(where: { $0.digest.hash != nil }) }
+        return last?.isReproducible == false && last?.isUndecodable == nil
     }
 
     private static func failure(_ error: any Error) -> StateDigest {

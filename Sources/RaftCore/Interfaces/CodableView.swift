@@ -4,8 +4,8 @@ import RaftCoding
 ///
 /// Both functions call `onProgress` regularly. It may block, and cancels them by an error.
 protocol RoundTripView: SnapshotView {
-    /// Returns whether decoded copies have the same encoding.
-    func survivesRoundTrips(onProgress: @escaping () throws -> Void) throws -> Bool
+    /// Returns whether decoded copies have the same encoding; nil if the state cannot be decoded.
+    func survivesRoundTrips(onProgress: @escaping () throws -> Void) throws -> Bool?
 
     /// Returns the ``SnapshotView/digestFormat``, which takes as long as the digest.
     func computeDigestFormat(onProgress: @escaping () throws -> Void) throws -> Int
@@ -28,7 +28,7 @@ struct CodableView<Machine: Codable & Sendable>: RoundTripView {
         return paths.isEmpty ? 0 : Int(Array(paths.utf8).withUnsafeBytes(XXH64.hash) >> 33)
     }
 
-    func survivesRoundTrips(onProgress: @escaping () throws -> Void) throws -> Bool {
+    func survivesRoundTrips(onProgress: @escaping () throws -> Void) throws -> Bool? {
         do {
             let bytes = try BinaryCoder.encodeState(machine, onProgress: onProgress)
             // The coder sorts sets, but a custom `encode(to:)` can bypass that. A small set often keeps its order by
@@ -42,8 +42,10 @@ struct CodableView<Machine: Codable & Sendable>: RoundTripView {
                 copies = copies.suffix(kept) + [copy]
             }
             return true
-        } catch is BinaryCodingError {
-            return false
+        } catch {
+            // `init(from:)` may throw any error. If this one was a cancellation, it is thrown again.
+            try onProgress()
+            return nil
         }
     }
 }

@@ -80,6 +80,40 @@ struct RetestTests {
         var padding = [UInt8](repeating: 0, count: 1 << 20)
     }
 
+    /// A state that checks its invariant when it is decoded.
+    private struct Account: Codable {
+        struct Overdrawn: Error {}
+
+        var balance: Int
+
+        init(balance: Int) { self.balance = balance }
+
+        init(from decoder: any Decoder) throws {
+            balance = try Int(from: decoder)
+            guard balance >= 0 else { throw Overdrawn() }
+        }
+
+        func encode(to encoder: any Encoder) throws { try balance.encode(to: encoder) }
+    }
+
+    @Test(
+        "A release whose state cannot be decoded is stopped if the established one passes the retest (H7)",
+        arguments: [("aa?", true), ("~~?", false)])
+    func undecodable(states: String, isStopped: Bool) throws {
+        let queue = ManualQueue()
+        let digests = StateDigests(after: LogID(term: 1, index: 1), budget: DiskBudget(), clock: { 0 }) { queue }
+        var cluster = try AuditedCluster()
+        cluster.upgrade(3, to: 2)
+        cluster.compare(states, isRetest: true)
+        digests.begin(at: LogID(term: 1, index: cluster.index), version: 1, kind: .retest) {
+            CodableView(machine: Account(balance: -6))
+        }
+        queue.run()
+        cluster.setDigests(digests.latest, of: 3)
+        #expect(cluster.audit.isQuarantined(3) == isStopped)
+        #expect((cluster.decide(on: 3) == .endProbation) != isStopped)
+    }
+
     private final class Timeline: Sendable {
         let reports = Mutex<[[IndexedDigest]]>([])
     }
