@@ -198,6 +198,16 @@ struct VerifyTests {
         await trio.stop()
     }
 
+    @Test("An operator's comparison uses the retest that the leader has begun (C16)", .slow)
+    func sharedRetest() async throws {
+        let trio = try await Trio { Total(total: $0 == 3 ? 1 : 0) }
+        let comparison = try await trio.client.verify()
+        #expect(comparison.diverged == [3])
+        let retests = trio[1].digests.filter { $0.isRetest == true && $0.index <= comparison.index }
+        #expect(retests.count == 1)
+        await trio.stop()
+    }
+
     @Test("A failed snapshot degrades the status until another one succeeds (S9)", .slow)
     func failedSnapshot() async throws {
         let gate = Gated.Gate()

@@ -39,10 +39,19 @@ extension RaftClient {
         let deadline = ContinuousClock.now + timeout
         var retries = options.retries ? 3 : 0
         var request = RequestDigests()
+        var retest: RequestDigests.Reply?
         while true {
-            let (comparison, wasReplaced) = try await compare(request, until: deadline)
+            let entry: RequestDigests.Reply
+            if let begun = retest {
+                entry = begun
+                retest = nil
+            } else {
+                entry = try await call(request)
+            }
+            let (comparison, wasReplaced) = try await compare(at: entry, until: deadline)
             if comparison.needsRetest, request.isRetest == nil, .now < deadline {
                 request.isRetest = true
+                retest = await waitForRetest(of: comparison, until: min(deadline, ContinuousClock.now + .seconds(5)))
                 continue
             }
             // The cluster starts comparisons by itself, and only one can wait at a member.
@@ -51,10 +60,25 @@ extension RaftClient {
         }
     }
 
-    private func compare(_ request: RequestDigests, until deadline: ContinuousClock.Instant) async throws(RaftError)
-        -> (StateComparison, wasReplaced: Bool)
+    /// Returns the retest that the leader begins by itself after a mismatch; nil if none has begun in time.
+    ///
+    /// Members compute one digest at a time, so another retest would double the wait.
+    private func waitForRetest(of mismatch: StateComparison, until deadline: ContinuousClock.Instant) async
+        -> RequestDigests.Reply?
     {
-        let entry = try await call(request)
+        while ContinuousClock.now < deadline {
+            guard let view = try? await clusterView() else { return nil }
+            if let retest = view.own.digests.last(where: { $0.isRetest == true && $0.index > mismatch.index }) {
+                return RequestDigests.Reply(index: retest.index, membership: mismatch.membership)
+            }
+            guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { return nil }
+        }
+        return nil
+    }
+
+    private func compare(at entry: RequestDigests.Reply, until deadline: ContinuousClock.Instant)
+        async throws(RaftError) -> (StateComparison, wasReplaced: Bool)
+    {
         let nodes = entry.membership.members.map(\.member.id)
         var collection = DigestCollection(at: entry.index, of: nodes, now: .now)
         // A member reports at once. One that is down must not use up a timeout that was meant for long calls.
