@@ -191,7 +191,9 @@ package struct AuditPolicy: Sendable {
         if let passes = comparisons.compactMap({ $0.passesProbation(own.node) }).last { return passes }
         if let last = comparisons.last, !last.tally.isAwaited {
             let haveReferencesFailed = !references.isEmpty && references.allSatisfy(last.hasFailed)
-            if last.hasFailed(own) || haveReferencesFailed { return true }
+            // A reference that has missed the retest would have failed it too, and no timeout ends the wait for it.
+            let isIrreproducible = references.contains { last.exclusions[$0.node] == .irreproducible }
+            if last.hasFailed(own) || haveReferencesFailed || isIrreproducible { return true }
         }
         // The retest may take long. This is remembered, because reports drop old digests and members go offline.
         if comparisons.contains(where: { !$0.untested.isEmpty }) {

@@ -53,6 +53,17 @@ struct RetestTests {
         #expect((cluster.decide(on: 3) == .endProbation) == serves)
     }
 
+    @Test("A probation ends if one reference is not reproducible, and the other has missed the retest (H7)")
+    func missedRetest() throws {
+        var cluster = try AuditedCluster()
+        cluster.upgrade(3, to: 2)
+        cluster.compare("ABC", isScrub: true)
+        #expect(cluster.decide(on: 3) == nil)
+        cluster.restart(2)
+        cluster.compare("~-c", isRetest: true)
+        #expect(cluster.decide(on: 3) == .endProbation)
+    }
+
     // MARK: Real digests
 
     private struct Record: Codable {
