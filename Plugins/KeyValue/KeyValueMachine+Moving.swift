@@ -4,6 +4,7 @@ public import RaftCore
 
 extension KeyValueMachine {
     /// Makes a store without history from the leases and items of another store.
+    @_documentation(visibility: internal)
     public struct Builder {
         private var machine = KeyValueMachine()
 
@@ -64,6 +65,7 @@ extension KeyValueMachine {
 
     /// Returns the snapshot of a store from a ``Builder``, with the real values in place of their references.
     /// - Parameter resolve: Returns the value for a key and its reference, while the snapshot is written.
+    @_documentation(visibility: internal)
     public func snapshot(
         resolvingValues resolve: @escaping @Sendable (_ key: [UInt8], _ reference: [UInt8]) throws -> [UInt8]
     ) -> any SnapshotView {
@@ -88,11 +90,13 @@ extension KeyValueMachine {
     }
 
     /// Returns all items in the order of their `modRevision`, and then of their keys.
+    @_documentation(visibility: internal)
     public func itemsByRevision() -> ItemsByRevision { ItemsByRevision(state.keys) }
 
     /// The items of a store in the order of their revisions.
     ///
     /// It needs 24 bytes for each key, and reads a value only when asked. Later changes have no effect on it.
+    @_documentation(visibility: internal)
     public struct ItemsByRevision: @unchecked Sendable {
         // Sendable, because the views point into `keys`, and a node of a tree is never changed while it is shared.
         private let keys: KeySpace

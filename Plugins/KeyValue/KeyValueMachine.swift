@@ -11,6 +11,7 @@ public struct KeyValueMachine: Sendable {
     var state = StoreState()
     var retention = Retention()
     /// The addresses that gateways have published, in the order of their nodes. A new cluster begins without any.
+    @_documentation(visibility: internal)
     public internal(set) var gateways: [GatewayAddresses] = []
     /// The users, roles and tokens. Set it only in a store that you import; commands change that of a cluster.
     public var access = KeyValueAccess()

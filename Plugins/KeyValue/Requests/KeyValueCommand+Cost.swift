@@ -55,6 +55,7 @@ extension KeyValueCommand {
     /// The largest size of the items in the command's output, as ``KeyValueLimits`` counts it; 0 if it has none.
     ///
     /// With values from a time with raised limits, the bound is ``KeyValueLimits/resultBytes`` instead.
+    @_documentation(visibility: internal)
     public func maximumResultBytes(within limits: KeyValueLimits) -> Int {
         let bytes =
             switch self {

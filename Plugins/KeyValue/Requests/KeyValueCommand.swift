@@ -32,6 +32,7 @@ public enum KeyValueCommand: Hashable, Sendable {
     /// Replaces the limits of the store.
     case setLimits(KeyValueLimits)
     /// Replaces the addresses of one node in ``KeyValueMachine/gateways``; none removes it. The revision stays.
+    @_documentation(visibility: internal)
     case publish(GatewayAddresses)
     /// Does a part of the work that is due: expires leases and tokens, compacts, and frees memory. A timer proposes it.
     case tick

@@ -1,4 +1,5 @@
 /// The events of some revisions.
+@_documentation(visibility: internal)
 public struct EventPage: Sendable {
     /// The events, in their order. There may be none.
     public internal(set) var events: [KeyValueEvent] = []

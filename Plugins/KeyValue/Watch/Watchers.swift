@@ -11,6 +11,7 @@
 /// Watchers that are far behind, such as those that resume after the loss of a member, share their search of the
 /// history. One *pass* over it serves all that have arrived before it starts. It advances within the calls for pages,
 /// so commands do no work for it, and it waits for no particular watcher.
+@_documentation(visibility: internal)
 public struct Watchers: Sendable {
     /// The identifier of a watcher, which its owner chooses.
     public typealias ID = UInt64

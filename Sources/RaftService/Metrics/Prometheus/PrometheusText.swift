@@ -1,6 +1,7 @@
 public import RaftCore
 
 /// Writes metrics in Prometheus' text format, version 0.0.4.
+@_documentation(visibility: internal)
 public enum PrometheusText {
     /// The value of the HTTP header `Content-Type`.
     public static let contentType = "text/plain; version=0.0.4; charset=utf-8"
