@@ -15,17 +15,14 @@ struct InspectCommand: DaemonCommand {
     @Argument(help: "The data directory of a node with storage lmdb.")
     var dataDirectory: String?
 
-    @Option(
-        help: ArgumentHelp(
-            "The configuration file of the node, which names its storage and its directory.", valueName: "file"))
-    var config: String?
+    @OptionGroup var settings: SettingsOptions
 
     @OptionGroup var options: InspectOptions
 
     func validate() throws {
         guard dataDirectory != nil else { return }
-        if config != nil {
-            throw ValidationError("name either a data directory, or a configuration file with --config")
+        if settings.config != nil || !settings.overrides.settings.isEmpty {
+            throw ValidationError("name either a data directory, or the settings with --config or --set")
         }
         if options.state || options.applied {
             throw ValidationError("--state and --applied need the settings: use --config in place of the directory")
@@ -38,6 +35,6 @@ struct InspectCommand: DaemonCommand {
                 dataDirectory, advice: "for another storage, use inspect --config FILE")
             return try options.finish(report, advice: "use --config with --state")
         }
-        try options.inspect(StoppedNode(RaftSettings(file: config).load(registry), registry))
+        try options.inspect(StoppedNode(settings.sources.load(registry), registry))
     }
 }
