@@ -46,7 +46,9 @@ final class SimulatedAuditor {
     }
 
     private func scheduleSurvey() {
-        core.world.after(random.next(in: 100_000_000...700_000_000)) { [self, process] in
+        // A run with slow heartbeats may cover months, and surveys would be nearly all of its events.
+        let scale = max(1, core.options.raft.heartbeatInterval.nanoseconds / 1_000_000_000)
+        core.world.after(scale * random.next(in: 100_000_000...700_000_000)) { [self, process] in
             guard let raft = process.raft, let driver = process.driver else { return }
             if process.node.pausedUntil ?? .origin <= core.world.now { survey(raft, driver) }
             scheduleSurvey()
