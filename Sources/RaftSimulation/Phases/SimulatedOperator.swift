@@ -76,10 +76,10 @@ struct SimulatedOperator {
     private mutating func compareOrChoose(_ raft: any AuditedNode, _ engine: RaftEngine) {
         comparisons += 1
         guard comparisons > 3 else { return raft.beginComparison(isScrub: false) }
-        // `--keep` rejects a voter that has halted, or is far behind.
+        // `--keep` rejects a voter that cannot lead: it has halted, has a corrupt log, or is far behind.
         let voters = core.nodes.filter {
             engine.membership.isVoter($0.id) && $0.process?.driver?.engine.halt == nil
-                && $0.reached >= engine.log.base.index
+                && $0.process?.driver?.engine.log.corruption == nil && $0.reached >= engine.log.base.index
         }
         let correct = voters.filter { !core.properties.divergence.flawed.contains($0.index) }
         // A node of another release may hand its leadership back before its state is kept, which is a known issue.
