@@ -63,11 +63,11 @@ package struct DigestTally: Hashable, Sendable {
         if majority != nil || isAwaited {
             accepted = majority
         } else if isSplit {
-            // Early in a rollout the references stop a careless release, because that takes only a minority out of
-            // service. Later, one corrupt old node beside correct new ones looks the same, and an operator must decide.
-            let isEarly = 2 * voters.count { !$0.isEstablished || $0.isQuarantined } <= voters.count
+            // Half of the voters may stop a careless release: if they are wrong, no correct majority exists that the
+            // quarantine could stop. Fewer look the same as one corrupt old node beside correct new ones.
+            let areReferencesHalf = 2 * compared.count { $0.isVoter && $0.isEstablished } >= voters.count
             let isUnopposed = Set(compared.filter(\.isEstablished).map(\.hash)).count == 1
-            accepted = isEarly && isUnopposed && !audit.isUndecided ? references.first : nil
+            accepted = areReferencesHalf && isUnopposed && !audit.isUndecided ? references.first : nil
         } else {
             // Without a reference, the voter that is missing may have the only right state.
             let isComplete = voters.allSatisfy { $0.hash != nil || $0.isQuarantined }

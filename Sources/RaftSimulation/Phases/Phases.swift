@@ -18,8 +18,6 @@ package enum PhaseException: String, CaseIterable, Sendable {
     case lostQuorum
     /// States have diverged, and nodes that were restarted with another executable wait for an operator (rule H7).
     case divergedOnProbation
-    /// A node of the established release has diverged, and so got a correct one of the core quarantined (rule C16).
-    case divergedReference
     /// The state has outgrown the disk of a voter, so the cluster admits only commands that free space (rule D15).
     case outgrownDisk
     /// A survivor of the losses that the status has promised has a fault that no node could know of (rule H2).
@@ -298,9 +296,6 @@ final class Phases {
         if !unawareSurvivors.isEmpty { return .latentFault }
         let isChangeEarly = nodes.allSatisfy { $0.configuredAt < start + healthDeadline }
         if victims.isEmpty, hadCoreQuorum, !hasCoreQuorum, isChangeEarly { return .lateChange }
-        let blamed = membership.audit.verdicts.filter { $0.phase == .held && $0.blamedRelease != nil }.map(\.node)
-        let isWronglyBlamed = nodes.contains { $0.isInCore && blamed.contains($0.id) && !hasDiverged($0) }
-        if isWronglyBlamed, nodes.contains(where: hasDiverged) { return .divergedReference }
         // The others excuse only that the cluster is not writable. Calls must succeed all the same.
         guard !probes.isEmpty, probes.allSatisfy(\.hasSucceeded) else { return nil }
         let voters = members.filter { membership.isVoter($0.id) && $0.isUp }

@@ -91,8 +91,8 @@ struct DigestTallyTests {
 
     // The counts come from an independent model of the rule, and show that it does not just call everything undecided.
     @Test(
-        "No correct state is overwritten, no majority is quarantined, and a bad release stops at its first node (C16)",
-        .slow, arguments: [(1, 60, 48), (2, 30, 18), (3, 810, 414), (4, 4058, 2093), (5, 36425, 20059)])
+        "No correct state is overwritten, a correct majority stays whole, and a bad release stops at one node (C16)",
+        .slow, arguments: [(1, 60, 48), (2, 30, 18), (3, 810, 570), (4, 4058, 3161), (5, 36425, 29359)])
     func allClusters(voters: Int, clusters: Int, undecided: Int) throws {
         var counts = (clusters: 0, undecided: 0)
         try forEachCluster(voters: voters) { nodes, membership in
@@ -104,10 +104,13 @@ struct DigestTallyTests {
             }
             try #require(tally.majority ?? Node.State.correct.rawValue == Node.State.correct.rawValue, "\(nodes)")
             try #require(2 * nodes.prefix(voters).count(where: isQuarantined) <= voters, "\(nodes)")
+            if 2 * nodes.prefix(voters).count(where: { $0.state == .correct }) > voters {
+                try #require(!nodes.contains { $0.state == .correct && isQuarantined($0) }, "\(nodes)")
+            }
 
             let changed = nodes.filter { $0.release != .established || $0.state != .correct }
             guard changed.count == 1, changed[0].release == .other, changed[0].state == .fromBadRelease,
-                !changed[0].isOffline, !tally.references.isEmpty
+                !nodes.contains(where: \.isOffline), !tally.references.isEmpty
             else { return }
             try #require(isQuarantined(changed[0]), "\(nodes)")
         }

@@ -59,16 +59,22 @@ struct EstablishedReleaseTests {
         #expect(cluster.audit.establishedRelease == 1)
     }
 
-    @Test("The only old voter of a comparison quarantines an upgraded node, even if it is the corrupt one (C16)")
-    func corruptReference() throws {
+    @Test(
+        "An upgraded node that differs from the only old voter online waits for the third voter (C16, H7)",
+        arguments: [("a-b", "aab", 3), ("x-a", "xaa", 1)] as [(String, String, NodeID)])
+    func oneReference(before: String, after: String, diverged: NodeID) throws {
         var cluster = try AuditedCluster()
         cluster.upgrade(3, to: 2)
         cluster.offline = [2]
-        cluster.compare("x-a")
-        #expect(cluster.audit.verdicts.allSatisfy { $0.phase == .held })
-        withKnownIssue("two states that differ do not show which is right") {
-            #expect(!cluster.audit.isQuarantined(3))
-        }
+        cluster.compare(before)
+        #expect(cluster.audit.isUndecided)
+        #expect(cluster.audit.verdicts.isEmpty)
+        #expect(cluster.decide(on: 3) == nil)
+        cluster.offline = []
+        cluster.compare(after)
+        #expect(!cluster.audit.isUndecided)
+        #expect(cluster.audit.verdicts.map(\.node) == [diverged])
+        #expect((cluster.decide(on: 3) == .endProbation) == (diverged == 1))
     }
 
     @Test("A release that has diverged passes no later comparison, on any node, until an operator allows it (H7)")
@@ -93,9 +99,9 @@ struct EstablishedReleaseTests {
     @Test(
         "The established release quarantines only a minority, and no repair begins without a majority (C16, H7)",
         arguments: [
-            ([3], "aaa", "..."), ([3], "aab", "..q"), ([3], "a-b", "..q"), ([3], "a?b", "..."), ([3], "--b", "..."),
+            ([3], "aaa", "..."), ([3], "aab", "..q"), ([3], "a?b", "..."), ([3], "--b", "..."),
             ([2], "aax", "..r"), ([1, 2], "aax", "undecided"), ([2, 3], "abb", "undecided"),
-            ([2, 3], "-ab", "undecided"), ([3], "axb", "undecided"),
+            ([2, 3], "-ab", "undecided"), ([3], "a-b", "undecided"), ([3], "axb", "undecided"),
         ] as [([NodeID], String, String)])
     func verdict(upgraded: [NodeID], states: String, expected: String) throws {
         #expect(try Self.verdicts(upgraded: upgraded, states) == expected)
@@ -113,7 +119,7 @@ struct EstablishedReleaseTests {
         return phases.map { $0 == nil ? "." : $0 == .held ? "q" : "r" }.joined()
     }
 
-    @Test("A quarantined voter that is offline still counts against an early rollout (H7)")
+    @Test("One old voter quarantines no second node, also if the first is offline (H7)")
     func secondQuarantine() throws {
         var cluster = try AuditedCluster()
         cluster.upgrade(3, to: 2)
