@@ -116,7 +116,8 @@ package struct Eligibility: Hashable, Sendable {
         // Its vote could leave no quorum with space, and the leader would then reject writes (D15).
         guard hasSpace || !voters.contains(where: \.hasSpace) else { return false }
         if serves { return true }
-        guard voters.allSatisfy({ $0.grade <= .impaired }) else { return false }
+        // A voter that is shutting down is expected to work again after its restart.
+        guard voters.allSatisfy({ $0.grade <= .impaired && !$0.fitness.isStopping }) else { return false }
         if faults.contains(.halted) { return voters.contains { $0.faults.contains(.halted) } }
         // A learner that stores has the configuration, and so knows whether its release needs a comparison (H7).
         return fitness.stores && !fitness.runsOtherRelease

@@ -230,6 +230,17 @@ struct EligibilityTests {
         withKnownIssue("only the voters that store are counted") { #expect(!leader.engine.membership.isJoint) }
     }
 
+    @Test("Voters that are shutting down do not let a hung learner be promoted (H8)", arguments: [false, true])
+    func stoppingVoters(areStopping: Bool) {
+        var learner = Fitness()
+        learner.stores = true
+        learner.isHung = true
+        var voter = Fitness()
+        voter.isStopping = areStopping
+        voter.isHung = !areStopping
+        #expect(Eligibility([], learner).mayBePromoted(beside: [Eligibility([], voter)]) == !areStopping)
+    }
+
     @Test("A halted learner is promoted once no voter works, so that a member can be replaced (H8)")
     func allHalted() throws {
         var leader = try Self.leader(.halted, isLearner: true)
