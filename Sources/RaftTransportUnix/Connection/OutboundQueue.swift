@@ -74,7 +74,7 @@ struct OutboundQueue {
     mutating func drain(into buffer: inout ByteBuffer, limit: Int, now: () -> NIODeadline = { .now() }) -> Int {
         if let owedReceipt { FrameEncoder.append(.receipt, number: owedReceipt, to: &buffer) }
         owedReceipt = nil
-        if !bulk.isEmpty { window?.shrinkIfUnused(at: now()) }
+        if !bulk.isEmpty { window?.resume(at: now()) }
         if !bulk.isEmpty, window?.allowsSending == false, let number = window?.checkpointToRepeat(at: now()) {
             FrameEncoder.append(.checkpoint, number: number, to: &buffer)
         }

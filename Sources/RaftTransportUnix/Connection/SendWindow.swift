@@ -7,6 +7,8 @@ import NIOCore
 /// that, it puts numbered checkpoints between the data, and the receiver answers each with a receipt.
 struct SendWindow {
     static let sizes = 8 << 10...16 << 20
+    /// The limit of `initialSize`, however long the path is.
+    private static let maximumInitialSize = 32 << 10
     /// The time that data may wait in queues of the path, beyond one round trip.
     private static let queueing = TimeAmount.milliseconds(20)
 
@@ -21,12 +23,16 @@ struct SendWindow {
         let sent: Position
         /// The last confirmed position when the checkpoint was sent.
         let confirmed: Position
+        /// The start of the burst that the checkpoint belongs to.
+        let burst: Position
     }
 
     /// The bytes that may be on their way.
-    private(set) var size = sizes.lowerBound
+    private(set) var size = initialSize(roundTrip: .zero)
     private var sent = 0
     private var confirmed = Position()
+    /// The position at which the sender last resumed, or `confirmed` if a receipt has arrived since then.
+    private var burst = Position()
     /// The checkpoints without a receipt, oldest first.
     private var checkpoints: [Checkpoint] = []
     private var lastNumber: UInt64 = 0
@@ -34,6 +40,16 @@ struct SendWindow {
     private var lastAsked = NIODeadline.distantPast
     /// The time of a round trip without data in the way.
     private var roundTrip = TimeAmount.zero
+
+    /// Returns the window for a path of unknown bandwidth: what 2 Mbit/s carry in two round trips and 50 ms.
+    ///
+    /// That is at least 12,500 bytes, so a write of 12 KiB never waits for a receipt after a pause. A longer path gets
+    /// more, because a further round trip costs more there, and its election timeouts must be longer anyway.
+    private static func initialSize(roundTrip: TimeAmount) -> Int {
+        let nanosecondsPerByte: Int64 = 4000
+        let time = roundTrip * 2 + .milliseconds(50)
+        return min(Int(time.nanoseconds / nanosecondsPerByte), maximumInitialSize)
+    }
 
     /// Whether more data may be sent, or a checkpoint that opens the window again.
     var allowsSending: Bool { sent - confirmed.bytes < size || isCheckpointDue }
@@ -45,13 +61,21 @@ struct SendWindow {
     var isCheckpointDue: Bool {
         if let last = checkpoints.last { return sent - last.sent.bytes >= size / 2 }
         // The window may be so small only because the path has become longer. Measure it while it is empty.
-        if sent == confirmed.bytes { return size == Self.sizes.lowerBound }
+        if sent == confirmed.bytes { return size <= Self.initialSize(roundTrip: roundTrip) }
         return sent - confirmed.bytes >= size / 2
     }
 
-    /// Begins again with the smallest window if this one was hardly used for a second. The path may be narrower now.
-    mutating func shrinkIfUnused(at now: NIODeadline) {
-        if checkpoints.isEmpty, now > confirmed.time + .seconds(1) { size = Self.sizes.lowerBound }
+    /// Starts a burst of data, unless the sender still waits for a receipt.
+    ///
+    /// A window that was hardly used for a second returns to its initial size, because the path may be narrower now.
+    mutating func resume(at now: NIODeadline) {
+        guard checkpoints.isEmpty else { return }
+        burst = Position(bytes: sent, time: now)
+        guard now > confirmed.time + .seconds(1) else { return }
+        size = Self.initialSize(roundTrip: roundTrip)
+        // Data after the last checkpoint has no receipt, and could fill the new window although it arrived long ago.
+        // Writing it off is safe: it is less than half of the old window, and the next data follows a checkpoint.
+        confirmed = burst
     }
 
     mutating func countSent(bytes: Int) { sent += bytes }
@@ -61,8 +85,8 @@ struct SendWindow {
         lastNumber += 1
         lastAsked = now
         if lastNumber == 1 { confirmed.time = now }
-        checkpoints.append(
-            Checkpoint(number: lastNumber, sent: Position(bytes: sent, time: now), confirmed: confirmed))
+        let position = Position(bytes: sent, time: now)
+        checkpoints.append(Checkpoint(number: lastNumber, sent: position, confirmed: confirmed, burst: burst))
         return lastNumber
     }
 
@@ -80,6 +104,7 @@ struct SendWindow {
             checkpoints.removeFirst()
             resize(after: checkpoint, at: now)
             confirmed = Position(bytes: checkpoint.sent.bytes, time: now)
+            burst = confirmed
         }
     }
 
@@ -89,16 +114,21 @@ struct SendWindow {
         roundTrip = bytes == 0 ? delay : min(roundTrip, delay)
         guard bytes > 0 else { return }
         let allowed = roundTrip * 2 + Self.queueing
-        func carried(judgedBy time: TimeAmount) -> Int {
+        func carried(_ bytes: Int, in time: TimeAmount) -> Int {
             let estimate = Double(bytes) * Double(allowed.nanoseconds) / Double(max(1, time.nanoseconds))
             return Int(min(estimate, Double(Self.sizes.upperBound)))
         }
         if delay > allowed {
-            size = max(Self.sizes.lowerBound, size / 2, min(size, carried(judgedBy: delay)))
+            size = max(Self.sizes.lowerBound, size / 2, min(size, carried(bytes, in: delay)))
         } else {
-            // Idle time counts too, and the window at most doubles in a round trip: a short burst proves no bandwidth.
+            // The time since the last receipt can include idle time, so the last burst is also judged alone. It counts
+            // as at least 20 ms long, because a traffic shaper lets a short burst pass at any speed.
+            let sinceReceipt = carried(bytes, in: now - checkpoint.confirmed.time)
+            let burstTime = max(now - checkpoint.burst.time, Self.queueing)
+            let inBurst = carried(checkpoint.sent.bytes - checkpoint.burst.bytes, in: burstTime)
+            // The window at most doubles in a round trip.
             let limit = size + checkpoint.sent.bytes - confirmed.bytes
-            size = max(size, min(limit, carried(judgedBy: now - checkpoint.confirmed.time)))
+            size = max(size, min(limit, max(sinceReceipt, inBurst)))
         }
     }
 }
