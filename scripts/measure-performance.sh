@@ -5,10 +5,11 @@
 # usage: scripts/measure-performance.sh DIRECTORY [PART...]
 #
 # DIRECTORY is on the disk to measure. By default all parts are measured. The page Performance shows the parts
-# `chart`, `comparison` and `steady`.
+# `chart`, `comparison`, `tradeoffs` and `steady`.
 #
 #   chart          writes of raftd and etcd in turn, in runs of 10 s; 7 minutes
 #   comparison     reads, watches, failover and more loads beside etcd, in short runs; 6 minutes
+#   tradeoffs      an idle cluster, the CPU time of a put, and failover with equal timers, beside etcd; 8 minutes
 #   costs          the CPU time of calls of etcd's API, by thread; 2 minutes
 #   steady         tails at a constant rate, memory and restarts, beside etcd; 19 minutes
 #   contention     reads that could wait for each other, beside etcd; 3 minutes
@@ -26,7 +27,7 @@
 #   BEFORE     the directory of an earlier raftd, which `chart`, `costs` and `steady` measure too
 #   BINARIES   the directory of raftd, with the traits TLS, Etcd and SQLite, and raft-bench; by default they are built as for `make install`
 set -euo pipefail
-all='chart|comparison|costs|steady|contention|measurements|large|growth|keyvalue|sql'
+all='chart|comparison|tradeoffs|costs|steady|contention|measurements|large|growth|keyvalue|sql'
 usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [$all]..." >&2; exit 64; }
 [ $# -ge 1 ] || usage
 parts=("${@:2}")
@@ -114,7 +115,7 @@ for part in "${parts[@]}"; do
         BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" --rounds "$RUNS"
         continue
         ;;
-    chart | costs | steady | contention)
+    chart | tradeoffs | costs | steady | contention)
         BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" "--$part" --rounds "$RUNS" ${BEFORE:+--before "$BEFORE"} >/dev/null
         continue
         ;;

@@ -3,7 +3,7 @@
 
 usage: scripts/show-performance.py DIRECTORY [PAGE]
 
-DIRECTORY has the results. PAGE is Performance.md, which shows `chart` and an excerpt of `comparison` and `steady`: its
+DIRECTORY has the results. PAGE is Performance.md, which shows `chart`, `tradeoffs` and an excerpt of `comparison` and `steady`: its
 tables are replaced, and so is the plot beside it, which the README shows too and which needs matplotlib. Without PAGE, all results
 are printed in full. The files large.json and growth.json can also come
 from `raft-bench --table large --save DIRECTORY/large.json`, and likewise for growth.
@@ -88,11 +88,32 @@ def show_comparison():
         show_calls("comparison", client, workload)
     rows = []
     for workload, name in (("watchers", "one write to 1,000 watchers, until the last one has it"),
-                           ("failover", "leader killed, until the next write succeeds")):
+                           ("failover", "leader killed, until the next write succeeds, with default timers")):
         for _, *both in compared("comparison", "go", workload):
             ours, others = (median(line["p50_us"] for line in lines) for lines in both)
             rows.append([name, *(f"{latency(lines, 'p50_us')} ms" for lines in both), f"{ours / others:.2f}"])
     table("Watches and failover", ["", "raftd", etcd_release("comparison"), "ratio"], rows)
+
+
+def show_tradeoffs():
+    describe_host("tradeoffs")
+    lines = read("tradeoffs")
+
+    def both(key): return [[line[key] for line in lines if line["system"] == system and key in line] for system in ("raftd", "etcd")]
+
+    def row(name, key):
+        ours, others = map(median, both(key))
+        return [name, number(ours), number(others), f"{ours / others:.2f}" if others else ""]
+
+    table("Advantages and costs", ["", "raftd", f"etcd {both('version')[1][0]}", "ratio"], [
+        row("CPU time of a put in µs, 1 client", "cpu_us_1"),
+        row("CPU time of a put in µs, 64 clients", "cpu_us_64"),
+        row("failover in ms, both with etcd's timers", "failover_ms"),
+        ["puts sent during a failover that succeed without a retry",
+         *(f"{sum(runs)} of {len(runs)}" for runs in both("first_succeeded")), ""],
+        row("idle: bytes/s to the three disks", "idle_disk"),
+        row("idle: bytes/s between the nodes", "idle_network"),
+        *(row(f"round trips of a put of {size} KiB after a pause", f"trips_{size}") for size in (12, 64, 256))])
 
 
 def show_costs():
@@ -252,6 +273,7 @@ def show_measurements():
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
 parts = [part for part in (("chart", "chart.json", show_chart),
                            ("comparison", "comparison.json", show_comparison),
+                           ("tradeoffs", "tradeoffs.json", show_tradeoffs),
                            ("costs", "costs.json", show_costs),
                            ("steady", "steady.json", show_steady),
                            ("contention", "contention.json", show_contention),

@@ -27,6 +27,7 @@ class EtcdCluster(Cluster):
         """`delay` is the seconds that a message takes from one member to another."""
         self.system, self.tls, self.threads = system, None, os.environ.get("THREADS", threads)
         self.replaced = set()  # The nodes that have joined with an empty disk.
+        self.settings = {}  # Further settings of each raftd.
         self.token = None  # Root's, while authentication is on.
         self.program = shutil.which(binaries() / "raftd" if system == "raftd" else "etcd")
         if not self.program:
@@ -68,6 +69,7 @@ class EtcdCluster(Cluster):
             "members": [f"{other + 1}=tcp:{self.peers[other]}" for other in NODES],
             "bootstrap": node not in self.replaced,
             "gateways": {"etcd": {"listen": [f"tcp:{self.addresses[node]}"]}},
+            **self.settings,
         }
         if self.threads:
             settings["gateways"]["etcd"]["threads"] = int(self.threads)

@@ -10,6 +10,7 @@ from cluster import ROOT, EtcdCluster, version
 
 KEY, VALUE = b"key-000000000000", b"v" * 256
 H2LOAD = {"writes": (1, 64, 1024), "reads": (64, 1024)}  # The numbers of clients that h2load measures too.
+ETCD_TIMERS = {"raft": {"heartbeat": "100ms", "election": "1s..2s"}}  # The defaults of etcd, as settings of raftd.
 
 
 def output(*command):
@@ -67,13 +68,14 @@ def turn(system, options):
                 cluster.kill(next(node for node, process in cluster.processes.items() if process.poll() is not None))
 
 
-def clusters(options, threads=None):
+def clusters(options, threads=None, settings={}, delay=0):
     """Yields the name and a new running cluster for each system in each round. `threads` is for this raftd's gateway."""
     names = ["before", "raftd", "etcd"] if options.before else ["raftd", "etcd"]
     for number in range(options.rounds):
         for name in names[::-1] if number % 2 else names:
             print(time.strftime("%H:%M:%S"), f" round {number + 1} of {options.rounds}, {name}", file=sys.stderr)
-            cluster = EtcdCluster("etcd" if name == "etcd" else "raftd")
+            cluster = EtcdCluster("etcd" if name == "etcd" else "raftd", delay=delay)
+            cluster.settings = settings
             cluster.threads = threads if name == "raftd" else None
             if name == "before":
                 cluster.programs = options.before.resolve()
@@ -115,6 +117,46 @@ def measure_steady(options):
             cluster.leader()
             row["restart_s"] = time.monotonic() - began
             yield row if name == "etcd" else row | {"join_s": cluster.replace(follower)}
+
+
+def written_bytes(cluster):
+    """Returns the bytes that the nodes have written to disk, and those of the packets that they have sent to each other."""
+    files = "".join(pathlib.Path(f"/proc/{process.pid}/io").read_text() for process in cluster.processes.values())
+    ports = " or ".join(f"{end} {address}" for address in cluster.listening for end in ("src", "dst"))
+    sockets, header_bytes = output("ss", "--tcp", "--info", ports), 52  # IPv4, and TCP with timestamps.
+
+    def total(name, text): return sum(map(int, re.findall(rf"\b{name}: ?(\d+)", text)))
+    return total("write_bytes", files), total("bytes_sent", sockets) + header_bytes * total("segs_out", sockets)
+
+
+def measure_tradeoffs(options):
+    """Yields what an idle cluster and a put cost; and with equal timers, failovers and large puts after a pause."""
+    for name, cluster in clusters(options):
+        time.sleep(2)  # Until the writes of the start are on disk.
+        before, seconds = written_bytes(cluster), 10  # A multiple of the interval of raftd's pulse.
+        time.sleep(seconds)
+        disk, network = ((new - old) / seconds for new, old in zip(written_bytes(cluster), before))
+        yield {"system": name, "version": version(cluster.program), "idle_disk": disk, "idle_network": network}
+        go(cluster, "fill", 1, 0)
+        for count in 1, 64:
+            yield {"system": name, f"cpu_us_{count}": go(cluster, "writes", count, options.seconds)["cpu_us"]}
+
+    for name, cluster in clusters(options, settings=ETCD_TIMERS):
+        for _ in range(3):
+            leader = cluster.leader()
+            row = cluster.load("failover", 1, 0, leader=leader)
+            yield {"system": name, "failover_ms": row["p50_us"] / 1000, "first_succeeded": row["first_succeeded"]}
+            cluster.kill(leader)
+            cluster.start(leader)
+
+    round_trip = 0.2
+    for name, cluster in clusters(options, settings=ETCD_TIMERS, delay=round_trip / 2):
+        client = JSONClient(cluster.addresses[cluster.leader()])
+        for size in 12, 64, 256:
+            time.sleep(1.5)
+            began = time.monotonic()
+            client.call("Put", {"key": KEY, "value": os.urandom(size << 10)})
+            yield {"system": name, f"trips_{size}": (time.monotonic() - began) / round_trip}
 
 
 def enable_authentication(cluster):
@@ -162,13 +204,16 @@ def main():
                         help="instead measure and print the cost of calls, of each thread, and Kubernetes' load, into costs.json")
     parser.add_argument("--steady", action="store_true",
                         help="instead measure tails at a constant rate, memory and restarts, into steady.json; 6 minutes a round")
-    parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with these two: also measure this earlier raftd")
+    parser.add_argument("--tradeoffs", action="store_true",
+                        help="instead measure an idle cluster, the CPU time of a put, and failover with equal timers,\n"
+                             "into tradeoffs.json; 90 seconds a round")
+    parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with --costs or --steady: also measure this earlier raftd")
     parser.add_argument("--contention", nargs="*", choices=list(contention.ROWS), metavar="ROW",
                         help="instead measure reads that could wait for each other, into contention.json; 3 minutes.\n"
                              f"By default all rows: {', '.join(contention.ROWS)}")
     options = parser.parse_args()
     part = ("chart" if options.chart else "costs" if options.costs else "steady" if options.steady
-            else "comparison" if options.contention is None else "contention")
+            else "tradeoffs" if options.tradeoffs else "comparison" if options.contention is None else "contention")
     options.seconds = options.seconds or {"chart": 10, "steady": 15, "contention": 2}.get(part, 1.5)
     options.clients = options.clients or ([1, 64, 1024] if options.chart else [1, 4, 16, 64, 256, 1024])
     options.rounds = options.rounds or (3 if part == "contention" else 5)
@@ -184,7 +229,8 @@ def main():
         f"Measured on {datetime.date.today()}, commit {commit.strip() or 'unknown'}: medians of {options.rounds} runs of "
         f"{options.seconds:g} s. The host has {len(os.sched_getaffinity(0))} cores, and {file_system} on its disk.\n")
     if part != "comparison":
-        measure = {"chart": measure_chart, "costs": measure_costs, "steady": measure_steady, "contention": contention.measure}[part]
+        measure = {"chart": measure_chart, "costs": measure_costs, "steady": measure_steady, "tradeoffs": measure_tradeoffs,
+                   "contention": contention.measure}[part]
         with open(options.directory / f"{part}.json", "w") as results:
             for row in measure(options):
                 print(json.dumps(row), file=results, flush=True)

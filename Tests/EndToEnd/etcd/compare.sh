@@ -3,6 +3,7 @@
 . "$(dirname "$0")/common.sh"
 need python3 python3
 need h2load nghttp2-client
+need ss iproute2
 get_etcd sid # Debian's newest, unless there is one on the path.
 get_load
 python3 "$here/compare.py" "$@"

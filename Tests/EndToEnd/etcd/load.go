@@ -349,13 +349,21 @@ func watchers(leader *etcd.Client, connections []*etcd.Client) result {
 }
 
 // Kills the leader, and measures the time until a put succeeds. A new put begins every 10 ms, so that the result does
-// not depend on when a server gives up an older one.
+// not depend on when a server gives up an older one. Also reports whether the first put succeeds by itself within 5 s,
+// which is the timeout of etcdctl.
 func failover(survivors []*etcd.Client) result {
 	var leader int
 	_, err := fmt.Sscanf(*pids, "%d", &leader)
 	check(err)
 	check(syscall.Kill(leader, syscall.SIGKILL))
 	killed, succeeded := time.Now(), make(chan time.Duration)
+	first := make(chan error)
+	go func() {
+		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		_, err := survivors[0].Put(limited, "first", value)
+		first <- err
+	}()
 	for attempt := 0; ; attempt++ {
 		go func(connection *etcd.Client) {
 			if _, err := connection.Put(ctx, "after", value); err == nil {
@@ -364,7 +372,12 @@ func failover(survivors []*etcd.Client) result {
 		}(survivors[attempt%len(survivors)])
 		select {
 		case taken := <-succeeded:
-			return percentiles([]time.Duration{taken})
+			row := percentiles([]time.Duration{taken})
+			row["first_succeeded"] = 0
+			if <-first == nil {
+				row["first_succeeded"] = 1
+			}
+			return row
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
