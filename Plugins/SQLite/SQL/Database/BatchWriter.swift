@@ -202,6 +202,8 @@ final class BatchWriter {
         } else if schema?.defersKeys == false {
             return nil
         }
+        // Foreign keys are off now only if they were off for the whole command, which then has not changed the count.
+        guard connection.enforcesForeignKeys else { return nil }
         return try DeferredKeys.isCountNegative(on: connection) ? DeferredKeys.miscounted : nil
     }
 

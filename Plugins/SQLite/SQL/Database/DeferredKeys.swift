@@ -23,7 +23,7 @@ enum DeferredKeys {
         return count > 0
     }
 
-    /// Returns whether the count is below zero. If it is, the caller must undo the command.
+    /// Returns whether the count is below zero. If it is, the caller must undo the command. Foreign keys must be on.
     static func isCountNegative(on connection: RawConnection) throws -> Bool {
         // SQLite tells only whether the count is above zero. So this adds one violation, and removes it again.
         try connection.run("INSERT INTO temp._raft_probe VALUES (1, 2)")

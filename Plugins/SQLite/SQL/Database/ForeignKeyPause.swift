@@ -24,10 +24,10 @@ struct ForeignKeyPause {
                 return old.count < Self.capacity
             }
         }
-        connection.configure(SQLITE_DBCONFIG_ENABLE_FKEY, isOn: false)
+        connection.enforcesForeignKeys = false
     }
 
-    func end() { connection.configure(SQLITE_DBCONFIG_ENABLE_FKEY, isOn: true) }
+    func end() { connection.enforcesForeignKeys = true }
 
     /// Returns the reason to refuse the command; nil if each violation was there before the pause.
     func firstNewViolation() throws -> String? {
@@ -94,6 +94,12 @@ struct ForeignKeyViolation: Hashable, CustomStringConvertible {
 }
 
 extension RawConnection {
+    /// Whether foreign keys are on. After a change, SQLite compiles all statements of the connection again.
+    var enforcesForeignKeys: Bool {
+        get { isOn(SQLITE_DBCONFIG_ENABLE_FKEY) }
+        set { configure(SQLITE_DBCONFIG_ENABLE_FKEY, isOn: newValue) }
+    }
+
     /// Returns whether a foreign key refers to a table.
     func isParent(_ table: String) throws -> Bool {
         // Compiling a pragma for each table would make many drops slow. Quotes within a name may be doubled.

@@ -6,6 +6,9 @@
 ///
 /// For a ``ReplicatedConnection`` they are on or off as its pragma says, as in SQLite. A plain command has no
 /// connection whose mode could outlast it, so it must not leave a new violation in any case.
+///
+/// Switching foreign keys makes SQLite compile all statements again. So a command sets them at its start, and does not
+/// restore them. After a successful command they are off only if they were off throughout; `BatchWriter` relies on it.
 struct Frame {
     enum Statement: Equatable {
         case begin, commit
@@ -26,7 +29,7 @@ struct Frame {
     /// The value of `PRAGMA foreign_keys`; nil if the client has not set it.
     private var foreignKeys: Bool?
     private var isOfConnection = false
-    /// The pause that is in effect.
+    /// The pause that is in effect. A connection whose foreign keys are off from the start needs none.
     private var pause: ForeignKeyPause?
     /// The first pause of a plain command since the last check. It knows the violations that may stay.
     private var uncheckedPause: ForeignKeyPause?
@@ -34,14 +37,14 @@ struct Frame {
     /// Creates the frame of a plain command, or of a query.
     init() {}
 
-    /// Creates the frame for the writes of a connection, and turns foreign keys off if its pragma says so.
-    init(foreignKeys: Bool?, on writer: RawConnection) throws {
+    /// Creates the frame for the writes of a connection, and turns foreign keys on or off as its pragma says.
+    init(foreignKeys: Bool?, on writer: RawConnection) {
         self.foreignKeys = foreignKeys
         isOfConnection = true
-        pause = foreignKeys == false ? try ForeignKeyPause(on: writer, willCheck: false) : nil
+        writer.enforcesForeignKeys = foreignKeys != false
     }
 
-    var areForeignKeysOff: Bool { pause != nil }
+    var areForeignKeysOff: Bool { foreignKeys == false || pause != nil }
 
     /// Whether `DROP TABLE` must leave other tables unchanged.
     ///
@@ -62,9 +65,10 @@ struct Frame {
         case .foreignKeys(true) where isOpen: break
         case .foreignKeys(true):
             try checkForeignKeys()
+            writer?.enforcesForeignKeys = true
             foreignKeys = true
         case .foreignKeys(false):
-            if pause == nil, let writer {
+            if !areForeignKeysOff, let writer {
                 try beginPause(on: writer)
             }
             foreignKeys = false
@@ -83,7 +87,7 @@ struct Frame {
 
     mutating func didDrop() {
         guard foreignKeys == nil else { return }
-        abandon()
+        pause.take()?.end()
     }
 
     /// Throws if the call must not end here.
@@ -92,17 +96,14 @@ struct Frame {
         try checkForeignKeys()
     }
 
-    /// Turns foreign keys on again, without a check.
-    mutating func abandon() { pause.take()?.end() }
-
     private mutating func beginPause(on connection: RawConnection) throws {
         pause = try ForeignKeyPause(on: connection, willCheck: uncheckedPause == nil)
         uncheckedPause = uncheckedPause ?? pause
     }
 
-    /// Turns foreign keys on again, and throws if a plain command has left a new violation.
+    /// Closes the pause, and throws if a plain command has left a new violation.
     private mutating func checkForeignKeys() throws {
-        abandon()
+        pause.take()?.end()
         guard let reason = try uncheckedPause.take()?.firstNewViolation() else { return }
         let cause = "foreign keys were off during DROP TABLE of the parent"
         throw SQLError(.constraint, foreignKeys == nil ? "\(reason); \(cause)" : reason)

@@ -99,6 +99,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     private let limits: Limits
     private let writtenRows: WrittenRows
     private var cache = StatementCache()
+    /// Whether foreign keys were off when the statements in `cache` were compiled.
+    private var isCacheForKeysOff = false
     private var expansion = Expansion()
     private let stack = DeepStack()
     /// The virtual tables from before the statement that runs.
@@ -146,6 +148,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     static var mayDeferForeignKeys: Bool { false }
     var handle: OpaquePointer { raw.handle }
+    /// The steps that the last call has counted; for a transaction, with those of its earlier writes.
+    var countedSteps: Int { call.steps }
     func read<Value>(_ body: (SQLConnection) throws -> Value) throws -> Value {
         try raw.read { _ in
             try refreshSchema()
@@ -272,7 +276,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             if let connection {
                 sqlite3_set_last_insert_rowid(handle, connection.lastRowID)
                 CommandInputs.current?.changes = connection.changes
-                call.frame = try Frame(foreignKeys: connection.foreignKeys, on: raw)
+                call.frame = Frame(foreignKeys: connection.foreignKeys, on: raw)
+            } else if !call.isInTransaction, !rules.isQuery {
+                raw.enforcesForeignKeys = true
             }
             return try runWithinLimits(statements)
         }
@@ -321,7 +327,6 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             pointer)
         let length = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, limits.valueBytes)
         defer {
-            if !call.isInTransaction { call.frame.abandon() }
             sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, length)
             sqlite3_progress_handler(handle, 0, nil, nil)
         }
@@ -362,6 +367,12 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     /// Runs each statement in the text. A later one may use a table that an earlier one creates.
     private func run(_ statement: SQLStatement, into results: inout [SQLResult]) throws {
+        // Foreign keys decide which actions and triggers belong to a statement. SQLite would compile a cached one
+        // again, but without the checks of `prepare`, and so accept what a member with an empty cache refuses.
+        if usesCache, isCacheForKeysOff != call.frame.areForeignKeysOff {
+            cache = StatementCache()
+            isCacheForKeysOff = call.frame.areForeignKeysOff
+        }
         var positional = statement.parameters[...]
         if usesCache, let prepared = cache[statement.sql] {
             try beginStatement()
@@ -389,9 +400,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                         break
                     }
                     let found = call.findings
-                    let isReusable =
-                        !found.changesSchema && !found.usesPragma && found.frame == nil
-                        && !call.frame.areForeignKeysOff
+                    let isReusable = !found.changesSchema && !found.usesPragma && found.frame == nil
                     if isFirst, rest.pointee == 0, isReusable, usesCache { cache[statement.sql] = prepared }
                     // In a script, surplus values belong to the later statements.
                     if isFirst, !statement.named.isEmpty, rest[Int(strspn(rest, "; \t\r\n"))] == 0 {
@@ -910,7 +919,6 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     func execute(_ statements: [SQLStatement], of transaction: SQLTransaction) throws {
         try refusing {
             var totals = try beginTransaction(foreignKeys: transaction.foreignKeys)
-            defer { totals.frame.abandon() }
             var digest = ResultDigest()
             for (statement, inputs) in zip(statements, transaction.inputs) {
                 digest.add(try write(statement, with: inputs, &totals))
@@ -925,7 +933,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// Returns the totals before the first write.
     func beginTransaction(foreignKeys: Bool?) throws -> Totals {
         try deferForeignKeys(false)
-        return Totals(frame: try Frame(foreignKeys: foreignKeys, on: raw))
+        return Totals(frame: Frame(foreignKeys: foreignKeys, on: raw))
     }
 
     /// Runs one write of a transaction, in a draft or in `apply`. If this throws, the caller undoes its changes.

@@ -136,7 +136,6 @@ final class Draft: @unchecked Sendable {
             writes = nil
             count = 0
             marks = []
-            totals.frame.abandon()
             writer.rollback()
             if connection.hasChangedSchema {
                 connection.clearSchemaCache()
