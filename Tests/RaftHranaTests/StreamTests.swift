@@ -227,8 +227,7 @@ struct StreamTests {
 
             let rest = [insert, getAutocommit, execute(end), getAutocommit, execute("PRAGMA foreign_keys")]
             let second = await cluster.follower.post(rest, baton: first.baton)
-            #expect(
-                second.codes == ["TRANSACTION_TIMEOUT", nil, end == "COMMIT" ? "TRANSACTION_TIMEOUT" : nil, nil, nil])
+            #expect(second.codes == ["TRANSACTION_TIMEOUT", nil, end == "COMMIT" ? "OUTCOME_UNKNOWN" : nil, nil, nil])
             #expect([1, 3].map { second.value(at: "results.\($0).response.is_autocommit") } == [false, true])
             #expect(second.value(at: "results.4.response.result.rows.0.0.value") == "0")
             #expect(await cluster.count() == "0")
@@ -262,6 +261,26 @@ struct StreamTests {
             let reply = await cluster.follower.post([execute("COMMIT"), getAutocommit], baton: baton)
             #expect(reply.codes == ["OUTCOME_UNKNOWN", nil])
             #expect(reply.value(at: "results.1.response.is_autocommit") == true)
+        }
+    }
+
+    @Test(
+        "A repeated request that has committed has an unknown outcome in each statement, also without a leader",
+        arguments: [["COMMIT"], ["RELEASE s"], ["UPDATE t SET b = 2", "COMMIT"]], [false, true])
+    func repeatedCommit(statements: [String], reachesLeader: Bool) async throws {
+        var limits = Limits()
+        limits.leaderTimeout = .zero
+        try await Cluster.run(limits: limits) { cluster in
+            let baton = await cluster.follower.post([execute("SAVEPOINT s"), insert]).baton
+            let request = statements.map { execute($0) }
+            let first = await cluster.follower.post(request, baton: baton)
+            #expect(first.codes == [String?](repeating: nil, count: request.count))
+            if !reachesLeader {
+                cluster.link.failure.withLock { $0 = RaftError(.unreachable, "", outcome: .rejected) }
+            }
+            let second = await cluster.follower.post(request, baton: baton)
+            #expect(second.codes == [String?](repeating: "OUTCOME_UNKNOWN", count: request.count))
+            #expect(await cluster.count() == "1")
         }
     }
 

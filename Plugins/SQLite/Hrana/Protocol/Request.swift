@@ -117,6 +117,12 @@ struct Request {
         return false
     }
 
+    /// Whether the request may commit with the baton of a transaction that the leader held.
+    ///
+    /// If a proxy has repeated it, the first one may have committed. Only a leader that still holds the stream knows
+    /// that it has not.
+    var mayRepeatCommit: Bool { baton?.isHeld == true && baton?.state.hasLostTransaction == true && mayCommit }
+
     /// The effect of each statement, nil for a stored one, and whether no condition can skip it in autocommit mode.
     private var effects: [(effect: ReplicatedConnection.Effect?, isCertain: Bool)] {
         func effect(of text: Text) -> ReplicatedConnection.Effect? {

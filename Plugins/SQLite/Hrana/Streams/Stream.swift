@@ -26,7 +26,7 @@ struct Stream {
     ///
     /// The client sent the writes that follow before it knew that, so they must not commit alone.
     private var interruption: HranaError?
-    /// The error of all statements, if this stream only stands in for one on a leader that has not answered.
+    /// The error of all statements, if this stream only stands in for one that is missing or out of reach.
     var outage: HranaError?
 
     init(_ connection: ReplicatedConnection, storingUpTo limit: Int, in budget: MemoryBudget) {

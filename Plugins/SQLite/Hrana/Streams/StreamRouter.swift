@@ -92,7 +92,8 @@ final class StreamRouter: Sendable {
             }
             guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { break }
         } while .now < deadline
-        return await fail(request, with: HranaError(busy: reason), memory: memory)
+        let error = request.mayRepeatCommit ? Self.unknownTransaction(because: reason) : HranaError(busy: reason)
+        return await fail(request, with: error, memory: memory)
     }
 
     /// Serves a request that another member has relayed.
@@ -106,9 +107,8 @@ final class StreamRouter: Sendable {
     // MARK: On this node
 
     private func serveHere(_ request: Request, as role: ClientRole, memory: MemoryBudget.Share) async -> Response {
-        guard var stream = request.baton.flatMap(takeStream) else {
-            let reason = "the stream has expired, its leader has changed, or its baton was used: open a new one"
-            return Response(rejecting: HranaError(.streamExpired, reason))
+        guard var stream = takeStream(for: request) else {
+            return Response(rejecting: HranaError(.streamExpired, "\(Self.reasonForMissingStream): open a new one"))
         }
         let operations: [Request.Operation]
         do {
@@ -125,11 +125,24 @@ final class StreamRouter: Sendable {
         return output.finish(baton: stream.isClosed ? nil : await suspend(stream))
     }
 
-    private func takeStream(_ baton: Baton) -> Stream? {
+    private func takeStream(for request: Request) -> Stream? {
+        guard let baton = request.baton else { return nil }
         guard let key = baton.key else { return makeStream(baton.state) }
+        if let held = table.withLock({ $0.remove(key) }) { return held }
         // After any status but 200, drivers guess whether a transaction is open. So a lost one continues until the
         // client closes it. A stream that was held only for its stored SQL cannot continue.
-        return table.withLock { $0.remove(key) } ?? (baton.state.hasLostTransaction ? makeStream(baton.state) : nil)
+        guard baton.state.hasLostTransaction else { return nil }
+        var stream = makeStream(baton.state)
+        if request.mayRepeatCommit {
+            stream.outage = Self.unknownTransaction(because: Self.reasonForMissingStream)
+        }
+        return stream
+    }
+
+    private static let reasonForMissingStream = "the stream has expired, its leader has changed, or its baton was used"
+
+    private static func unknownTransaction(because reason: String) -> HranaError {
+        HranaError(.outcomeUnknown, "the transaction may or may not have committed: \(reason); check before you retry")
     }
 
     private func makeStream(_ state: ReplicatedConnection.State) -> Stream {

@@ -109,8 +109,7 @@ class Session:
 
     def _roll_back(self):
         if self._begun_by:
-            # A new leader rolls back a stream that it has never seen, and so does not know its pragma.
-            steps = [build_batch_step("ROLLBACK"), build_batch_step(self._pragma)]
+            steps = [build_batch_step("ROLLBACK")]
             try:
                 self._run({"type": "batch", "batch": {"steps": steps}}, "", keyword="ROLLBACK", commits=False)
             except Error:

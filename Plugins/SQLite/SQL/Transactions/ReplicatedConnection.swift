@@ -31,7 +31,8 @@ public actor ReplicatedConnection {
         public var defersForeignKeys = false
         /// Whether the client has begun a transaction that no longer exists, such as one on a former leader.
         ///
-        /// Every statement then fails until `ROLLBACK` or `COMMIT`, as after an abort.
+        /// Every statement then fails until `ROLLBACK` or `COMMIT`, as after an abort. But `COMMIT` has an unknown
+        /// outcome, because the connection that had the transaction may have committed it.
         public var hasLostTransaction = false
 
         /// Creates the state of a new connection.
@@ -282,7 +283,12 @@ public actor ReplicatedConnection {
         if kind == .commit || kind == .rollback {
             await close()
         }
-        guard kind == .rollback else { throw SQLError(aborted: "its leader has changed, or its stream has expired") }
+        let reason = "its leader has changed, or its stream has expired"
+        guard kind != .commit else {
+            throw SQLError(
+                .outcomeUnknown, "the transaction may or may not have committed: \(reason); check before you retry")
+        }
+        guard kind == .rollback else { throw SQLError(aborted: reason) }
         return SQLResult(lastRowID: state.lastRowID)
     }
 

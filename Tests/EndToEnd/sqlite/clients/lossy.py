@@ -9,6 +9,7 @@ class LossyProxy(http.server.ThreadingHTTPServer):
 
     None passes it on. "request" and "response" close the connection before and after the gateway has run the request.
     "silence" never answers, and "502" answers like a load balancer whose member has failed; both after it has run.
+    "repeat" sends the request twice, and passes the second response on.
     """
     request_queue_size = 128
 
@@ -46,9 +47,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         fault = self.server.choose_fault(body.decode())
         if fault == "request":
             raise ConnectionAbortedError
-        self.gateway.request("POST", self.path, body, dict(self.headers))
-        response = self.gateway.getresponse()
-        status, content = response.status, response.read()
+        for _ in range(2 if fault == "repeat" else 1):
+            self.gateway.request("POST", self.path, body, dict(self.headers))
+            response = self.gateway.getresponse()
+            status, content = response.status, response.read()
         if fault == "silence":
             self.rfile.read()
         if fault in ("response", "silence"):

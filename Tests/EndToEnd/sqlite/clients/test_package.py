@@ -114,7 +114,7 @@ def test_a_lost_transaction_fails_everything_until_the_rollback(proxy, stored, f
 
 
 @pytest.mark.parametrize("begin, commit", [("BEGIN", "COMMIT"), ("BEGIN", "/* */ end"), ("SAVEPOINT s", "RELEASE s")])
-@pytest.mark.parametrize("fault, rows", [("request", []), ("response", [1]), ("502", [1])])
+@pytest.mark.parametrize("fault, rows", [("request", []), ("response", [1]), ("502", [1]), ("repeat", [1])])
 def test_a_lost_commit_has_an_unknown_outcome(proxy, stored, begin, commit, fault, rows):
     connection = driver.connect(proxy.url)
     connection.execute(begin)
@@ -164,7 +164,7 @@ def test_a_stream_that_the_leader_does_not_know_keeps_its_foreign_keys(stored, f
     connection.execute(INSERT, [1])
     # A copy of the session closes the stream, as a failover does.
     copy.copy(connection._session).close()
-    with pytest.raises(driver.OperationalError) if first == "commit" else contextlib.nullcontext():
+    with pytest.raises(driver.OutcomeUnknown) if first == "commit" else contextlib.nullcontext():
         getattr(connection, first)()
     connection.rollback()
     assert connection.execute("PRAGMA foreign_keys").fetchall() == [(0,)]
