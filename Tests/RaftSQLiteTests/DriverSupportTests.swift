@@ -69,20 +69,41 @@ struct DriverSupportTests {
         #expect(RaftError(refusal: refusal).refusal(as: SQLError.self)?.resultCode == code)
     }
 
-    @Test("Pragmas that drivers set on each connection are accepted, and change nothing")
+    @Test("Pragmas that frameworks send when they connect are accepted, and change nothing")
     func ignoredPragmas() throws {
-        let read: SQLStatement = "PRAGMA busy_timeout; PRAGMA synchronous; PRAGMA cache_size"
-        let before = try bench.rows(read)
-        let set: SQLStatement = """
-            PRAGMA busy_timeout = 7; PRAGMA synchronous = OFF; PRAGMA cache_size = 7; PRAGMA read_uncommitted = 0;
-            PRAGMA legacy_alter_table = OFF; PRAGMA journal_mode = WAL
-            """
-        try bench.execute(set)
-        #expect(try bench.rows(set) == [["wal"]])
-        #expect(try bench.rows(read) == before)
-        for pragma in ["journal_mode = DELETE", "read_uncommitted = 1", "legacy_alter_table = ON"] {
-            #expect(try bench.reason("PRAGMA \(pragma)").contains("is not allowed"))
+        let settings = """
+            analysis_limit=1 auto_vacuum=FULL automatic_index=0 busy_timeout=7 cache_size=-7 cache_spill=0 \
+            checkpoint_fullfsync=1 fullfsync=1 hard_heap_limit=1 journal_mode=DELETE journal_size_limit=7 \
+            mmap_size=134217728 page_size=512 soft_heap_limit=1 synchronous=OFF temp_store=MEMORY threads=2 \
+            wal_autocheckpoint=7 case_sensitive_like=OFF ignore_check_constraints=0 legacy_alter_table=OFF \
+            query_only=false read_uncommitted=0 recursive_triggers=no secure_delete=OFF locking_mode=NORMAL \
+            encoding='UTF-8' optimize=0x10002 journal_mode=WAL
+            """.split(separator: " ")
+        func values(on connection: SQLConnection) throws -> [[String]] {
+            // The heap limits belong to the process, so other tests change them.
+            try settings.map { $0.prefix { $0 != "=" } }.filter { $0 != "optimize" && !$0.hasSuffix("heap_limit") }
+                .map { try connection.raw.texts("PRAGMA \($0)") }
         }
+        func allValues() throws -> [[String]] {
+            try bench.machine.database.inspect { try values(on: $0) }
+                + bench.machine.database.read { try values(on: $0) }
+        }
+        let before = try allValues()
+        let script = SQLStatement(settings.map { "PRAGMA \($0);" }.joined())
+        try bench.execute(script)
+        #expect(try bench.rows(script) == [["wal"]])
+        #expect(try allValues() == before)
+        #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name = 'sqlite_stat1'").isEmpty)
+    }
+
+    @Test(
+        "A pragma that changes results or promises something is refused",
+        arguments: [
+            "read_uncommitted = 1", "legacy_alter_table = ON", "query_only = ON", "case_sensitive_like = ON",
+            "secure_delete = ON", "locking_mode = EXCLUSIVE", "encoding = 'UTF-16'",
+        ])
+    func refusedPragma(setting: String) throws {
+        #expect(try bench.reason("PRAGMA \(setting)").contains("is not allowed"))
     }
 }
 #endif

@@ -240,7 +240,7 @@ struct SQLiteMachineTests {
         ] {
             #expect(try refusal { try bench.rows(SQLStatement(sql)) }.contains("must not write"), "\(sql)")
         }
-        for sql in ["COMMIT", "PRAGMA temp_store = 2", "SELECT date('now', 'localtime')"] {
+        for sql in ["COMMIT", "PRAGMA query_only = 1", "SELECT date('now', 'localtime')"] {
             #expect(try refusal { try bench.rows(SQLStatement(sql)) } != "", "\(sql)")
         }
         #expect(try bench.rows("SELECT rootpage FROM sqlite_schema WHERE name = 't'") == [[.null]])

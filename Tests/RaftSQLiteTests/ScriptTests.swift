@@ -169,7 +169,7 @@ struct ScriptTests {
             try bench.rows("PRAGMA foreign_keys; PRAGMA journal_mode; PRAGMA read_uncommitted") == [
                 [1], ["wal"], [0],
             ])
-        for sql: SQLStatement in ["PRAGMA read_uncommitted = 1", "PRAGMA journal_mode = ''", "PRAGMA optimize"] {
+        for sql: SQLStatement in ["PRAGMA read_uncommitted = 1", "PRAGMA locking_mode = ''", "PRAGMA shrink_memory"] {
             #expect(try refusal { try bench.rows(sql) }.contains("not allowed"), "\(sql)")
         }
     }

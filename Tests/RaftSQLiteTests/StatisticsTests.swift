@@ -133,11 +133,12 @@ struct StatisticsTests {
         try bench.execute("INSERT INTO p VALUES (1); INSERT INTO c VALUES (1); BEGIN; ANALYZE; DELETE FROM p; COMMIT")
         for sql in [
             "INSERT INTO sqlite_stat1 VALUES ('p', NULL, '9')", "UPDATE 'sqlite_stat1' SET stat = '9'",
-            "DELETE FROM sqlite_stat1", "DROP TABLE sqlite_stat1", "PRAGMA optimize", "PRAGMA analysis_limit = 9",
-            "CREATE TRIGGER r AFTER INSERT ON p BEGIN DELETE FROM sqlite_stat1; END", "SELECT * FROM pragma_optimize",
+            "DELETE FROM sqlite_stat1", "DROP TABLE sqlite_stat1",
+            "CREATE TRIGGER r AFTER INSERT ON p BEGIN DELETE FROM sqlite_stat1; END",
         ] {
             #expect(try bench.reason(sql).contains("ANALYZE"), "\(sql)")
         }
+        #expect(try bench.reason("SELECT * FROM pragma_optimize").contains("not allowed"))
         #expect(try refusal { try bench.rows("ANALYZE") }.contains("must not write"))
         #expect(try bench.rows("SELECT tbl FROM sqlite_stat1 ORDER BY 1") == [["c"], ["p"]])
     }

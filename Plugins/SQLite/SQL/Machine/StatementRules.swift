@@ -39,9 +39,22 @@ struct StatementRules {
         """
         auto_vacuum automatic_index busy_timeout cache_size collation_list compile_options data_version \
         database_list defer_foreign_keys encoding foreign_keys freelist_count function_list \
-        ignore_check_constraints journal_mode legacy_alter_table locking_mode max_page_count module_list \
-        page_count page_size pragma_list query_only read_uncommitted recursive_triggers schema_version \
-        secure_delete synchronous temp_store trusted_schema
+        ignore_check_constraints journal_mode journal_size_limit legacy_alter_table locking_mode max_page_count \
+        mmap_size module_list page_count page_size pragma_list query_only read_uncommitted recursive_triggers \
+        schema_version secure_delete synchronous temp_store trusted_schema wal_autocheckpoint
+        """)
+    /// Pragmas that only tune a connection or its file. Frameworks set them when they connect; any value is ignored.
+    private static let tuningPragmas = words(
+        """
+        analysis_limit auto_vacuum automatic_index busy_timeout cache_size cache_spill checkpoint_fullfsync fullfsync \
+        hard_heap_limit journal_mode journal_size_limit mmap_size page_size soft_heap_limit synchronous temp_store \
+        threads wal_autocheckpoint
+        """)
+    /// Pragmas that change or promise something when they are on, so that only turning them off can be ignored.
+    private static let unsupportedPragmas = words(
+        """
+        case_sensitive_like ignore_check_constraints legacy_alter_table query_only read_uncommitted \
+        recursive_triggers secure_delete
         """)
 
     private static let off = words("0 off false no")
@@ -239,11 +252,14 @@ struct StatementRules {
         case ("journal_mode", "wal") where pragma.isOnMain:
             // That is the mode already, so SQLite only returns it.
             return isQuery ? SQLITE_OK : SQLITE_IGNORE
-        case ("busy_timeout", _?), ("synchronous", _?), ("cache_size", _?):
-            // Drivers set these on each connection. They do not change what a statement does.
+        case (_, _?) where Self.tuningPragmas.contains(name):
             return SQLITE_IGNORE
-        case ("read_uncommitted", let value?) where Self.off.contains(value),
-            ("legacy_alter_table", let value?) where Self.off.contains(value):
+        case (_, let value?) where Self.unsupportedPragmas.contains(name) && Self.off.contains(value):
+            return SQLITE_IGNORE
+        case ("locking_mode", "normal"), ("encoding", "utf-8"), ("encoding", "utf8"):
+            return SQLITE_IGNORE
+        case ("optimize", _) where found.isPragma:
+            // It would analyse the tables that this member's connection has used, so the statistics would diverge.
             return SQLITE_IGNORE
         case ("limit_factor", let value):
             guard let factor = value.flatMap({ Int($0) }), (1...100).contains(factor) else {
@@ -260,10 +276,6 @@ struct StatementRules {
             if isQuery || !found.isPragma && VirtualTables.pragmas.contains(name) { return SQLITE_OK }
             return found.deny(
                 .notAllowed, "PRAGMA \(name) is allowed only in a query, because its rows differ between members")
-        case ("optimize", _), ("analysis_limit", _):
-            return found.deny(
-                .notAllowed, "PRAGMA \(name) is not allowed, because its statistics differ between members: use ANALYZE"
-            )
         case ("writable_schema", _):
             return found.deny(.notAllowed, "PRAGMA writable_schema is not allowed; \(Self.loadAdvice)")
         default:
