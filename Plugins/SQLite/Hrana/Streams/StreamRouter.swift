@@ -92,8 +92,8 @@ final class StreamRouter: Sendable {
             }
             guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { break }
         } while .now < deadline
-        let error = request.mayRepeatCommit ? Self.unknownTransaction(because: reason) : HranaError(busy: reason)
-        return await fail(request, with: error, memory: memory)
+        let outage = request.mayRepeatCommit ? Self.unknownTransaction(because: reason) : HranaError(busy: reason)
+        return await fail(request, with: outage, memory: memory)
     }
 
     /// Serves a request that another member has relayed.
