@@ -144,23 +144,6 @@ let sources: [Target] = [
     plugin("RaftStorageSQLite", core + ["RaftCoding", "RaftFiles", sqlite], in: "Plugins/StorageSQLite"),
 ]
 
-/// The modules that are no product of their own. Users import the first three, which come with other products.
-let withoutProduct = [
-    "RaftCoding", "RaftMemory", "RaftBackups", "RaftPlatform", "RaftNetwork", "CRaftChecksum", "CRaftProcess",
-    "CRaftCrashRecorder", "CRaftStack",
-]
-
-/// The modules that a product has besides the one of its name.
-let companions = [
-    "RaftCore": ["RaftMembership", "RaftCoding", "RaftTracing"],
-    // A storage of one's own can keep its entries in a `MemoryStorage`.
-    "RaftFiles": ["RaftMemory"],
-    "RaftTesting": ["RaftMemory"],
-    // A client needs `RaftBackups` to write a backup file.
-    "RaftClient": ["RaftBackups"],
-    "RaftService": ["RaftBackups"],
-]
-
 // MARK: What only developers build
 
 let development: [Target] = [
@@ -299,11 +282,40 @@ let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(Str
 let package = Package(
     name: "swift-raft",
     platforms: [.macOS(.v15)],
-    products: sources.filter { $0.type != .system && !withoutProduct.contains($0.name) }.map {
-        $0.type == .executable
-            ? .executable(name: $0.name, targets: [$0.name])
-            : .library(name: $0.name, targets: [$0.name] + companions[$0.name, default: []])
-    },
+    products: [
+        .executable(name: "raftd", targets: ["raftd"]),
+        .executable(name: "raftctl", targets: ["raftctl"]),
+
+        // Consensus, storage, network and observation.
+        .library(name: "RaftCore", targets: ["RaftCore", "RaftMembership", "RaftCoding", "RaftTracing"]),
+        .library(name: "RaftMembership", targets: ["RaftMembership"]),
+        // A storage of one's own can keep its entries in a `MemoryStorage`.
+        .library(name: "RaftFiles", targets: ["RaftFiles", "RaftMemory"]),
+        .library(name: "RaftStorageLMDB", targets: ["RaftStorageLMDB"]),
+        .library(name: "RaftTransportUnix", targets: ["RaftTransportUnix"]),
+        .library(name: "RaftTracing", targets: ["RaftTracing"]),
+        .library(name: "RaftTracingJournald", targets: ["RaftTracingJournald"]),
+
+        // Clients, servers and daemons. A client needs `RaftBackups` to write a backup file.
+        .library(name: "RaftClient", targets: ["RaftClient", "RaftBackups"]),
+        .library(name: "RaftService", targets: ["RaftService", "RaftBackups"]),
+        .library(name: "RaftDaemon", targets: ["RaftDaemon"]),
+        .library(name: "RaftdModules", targets: ["RaftdModules"]),
+
+        // For tests.
+        .library(name: "RaftTesting", targets: ["RaftTesting", "RaftMemory"]),
+        .library(name: "RaftSimulation", targets: ["RaftSimulation"]),
+        .library(name: "RaftCrashRecorder", targets: ["RaftCrashRecorder"]),
+
+        // Plugins.
+        .library(name: "RaftKeyValue", targets: ["RaftKeyValue"]),
+        .library(name: "RaftEtcd", targets: ["RaftEtcd"]),
+        .library(name: "RaftSQLite", targets: ["RaftSQLite"]),
+        .library(name: "RaftGRDB", targets: ["RaftGRDB"]),
+        .library(name: "RaftHrana", targets: ["RaftHrana"]),
+        .library(name: "RaftTracingOTLP", targets: ["RaftTracingOTLP"]),
+        .library(name: "RaftStorageSQLite", targets: ["RaftStorageSQLite"]),
+    ],
     traits: [
         .trait(
             name: "Journald", description: "Writes trace records to journald; needs libsystemd. No effect on macOS."),

@@ -131,5 +131,5 @@ check_core()
 check_engine()
 check_raftctl({target["name"] for target in manifest["targets"] if (target.get("path") or "").startswith("Plugins/")})
 if (count := len(manifest["products"])) > MOST_PRODUCTS:
-    failures.append(f"Package.swift: there are {count} products, but at most {MOST_PRODUCTS} are allowed: see `companions`")
+    failures.append(f"Package.swift: {count} products, but at most {MOST_PRODUCTS} are allowed: add the module to one of them")
 sys.exit("\n".join(failures) or None)
