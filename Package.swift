@@ -360,11 +360,6 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
-// In a release, `raftd new` writes packages that depend on it, and not on the main branch.
-if Context.gitInformation?.currentTag != nil, let daemon = package.targets.first(where: { $0.name == "RaftDaemon" }) {
-    daemon.swiftSettings = (daemon.swiftSettings ?? []) + [.define("TAGGED")]
-}
-
 // MARK: Kinds of targets
 
 @MainActor func module(

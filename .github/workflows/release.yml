@@ -23,6 +23,9 @@ jobs:
           persist-credentials: false
       - run: scripts/install-packages.sh make python3 curl procps
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Check that the packages of `raftd new` depend on this release
+        if: github.ref_type == 'tag'
+        run: grep "let requirement = .*\"$GITHUB_REF_NAME\"" Sources/RaftDaemon/Templates/PackageTemplate.swift
       - run: Tests/EndToEnd/run -k static && make deb
       - name: Collect the programs and the package
         run: |

@@ -143,6 +143,17 @@ struct PackageTemplateTests {
         #expect(error?.kind == .usage && error?.description.contains("\n") == false)
     }
 
+    @Test(
+        "The guides depend on the same versions of swift-raft as a new package",
+        arguments: [
+            "README.md", "Sources/RaftCore/Documentation.docc/Embedding.md",
+            "Sources/RaftCore/Documentation.docc/ThreeHosts.md",
+        ])
+    func requirement(guide: String) throws {
+        let text = String(decoding: try Data(contentsOf: URL(filePath: "\(packageDirectory)/\(guide)")), as: UTF8.self)
+        #expect(text.contains(".package(url: \"\(PackageTemplate.address)\", \(PackageTemplate.requirement)"))
+    }
+
     @Test("The manifest names swift-raft by its URL or its folder")
     func dependency() throws {
         func manifest(_ package: String) throws -> String {

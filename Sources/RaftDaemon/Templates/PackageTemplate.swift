@@ -341,14 +341,8 @@ package struct PackageTemplate: Sendable {
     /// The address of swift-raft, as this program was built.
     package static let address = "https://github.com/swift-raft/swift-raft"
 
-    /// The versions of swift-raft that a new package accepts. Only a program that was built from a tag has a release.
-    package static var requirement: String {
-        #if TAGGED
-        ".upToNextMinor(from: \"0.1.0\")"
-        #else
-        "branch: \"main\""
-        #endif
-    }
+    /// The versions of swift-raft that a new package accepts. The release steps in `scripts/README.md` change it.
+    package static let requirement = #"branch: "main""#
 }
 
 /// The dependency of a new package on swift-raft.
