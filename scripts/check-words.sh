@@ -1,7 +1,7 @@
 #!/bin/bash
 # Rejects what makes comments, messages and signatures hard to read: doc comments whose first line needs its neighbour,
 # nonstandard or ambiguous words, functions with three or more unlabelled parameters, and lines over 120 columns.
-# Prints each place as FILE:LINE, and exits 1 when there is one. CONTRIBUTING.md says how to write instead.
+# Prints each place as FILE:LINE with what to write instead, and exits 1 when there is one.
 #
 # usage: scripts/check-words.sh [PATH…]    files or directories; by default all of the repository's sources and pages
 set -euo pipefail
