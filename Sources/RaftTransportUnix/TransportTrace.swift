@@ -7,7 +7,8 @@ import Synchronization
 /// Writes trace events of a transport.
 ///
 /// An event that can repeat with every attempt to connect is written once, and again only after something has changed:
-/// two attempts a second to reach a misconfigured peer must not fill a disk with records.
+/// two attempts a second to reach a misconfigured peer must not fill a disk with records. Any process can
+/// open a connection and cause a new reason each time, so the events of incoming connections also have a quota.
 final class TransportTrace: Sendable {
     let tracer: RaftTracer
     /// The events that were written already. Bounded: when it is full, it starts anew.
@@ -50,13 +51,13 @@ final class TransportTrace: Sendable {
     }
 
     /// This node rejects the other one.
-    func refused(_ origin: PeerConnection.Origin, _ refusal: Refusal) {
+    func refused(_ connection: PeerConnection, _ refusal: Refusal) {
         if refusal.amnesiaClaim != nil {
             guard isNew("amnesiac", about: 0, refusal.reason) else { return }
             return tracer.error(
                 .peerAmnesiac, "a connection was refused: \(refusal.reason)", fields: [.reason(refusal.reason)])
         }
-        switch origin {
+        switch connection.origin {
         case .outgoing(let id, let address):
             guard isNew("refused", about: id, refusal.reason) else { return }
             let message =
@@ -66,10 +67,10 @@ final class TransportTrace: Sendable {
             tracer.warning(
                 .peerRefused, message, fields: [.peer(id.rawValue), .address(address), .reason(refusal.reason)])
         case .incoming(let address):
-            guard isNew("refused", about: 0, "\(address) \(refusal.reason)") else { return }
-            tracer.warning(
-                .peerRefused, "a connection to \(address) was refused: \(refusal.reason)",
-                fields: [.address(address), .reason(refusal.reason)])
+            let sender = connection.remoteHost
+            let message = "a connection to \(address)\(Self.source(0, at: sender)) was refused: \(refusal.reason)"
+            guard let line = admit(message, about: 0, from: sender) else { return }
+            tracer.warning(.peerRefused, line, fields: [.address(address), .reason(refusal.reason)])
         }
     }
 
@@ -84,11 +85,10 @@ final class TransportTrace: Sendable {
             .peerRefused, message, fields: [.peer(id.rawValue), .address(address), .reason(refusal.reason)])
     }
 
-    /// A connection was rejected before its handshake, or its certificate has expired. Unknown processes can cause this
-    /// with a new reason each time.
-    func refusedConnection(_ reason: String) {
-        guard isNew("refused connection", about: 0, reason, isLimited: true) else { return }
-        tracer.warning(.handshakeFailed, "a connection was refused: \(reason)", fields: [.reason(reason)])
+    /// A connection was rejected before its handshake, or its certificate has expired.
+    func refusedConnection(_ reason: String, from sender: String?) {
+        guard let line = admit("a connection was refused: \(reason)", about: 0, from: sender) else { return }
+        tracer.warning(.handshakeFailed, line, fields: [.reason(reason)])
     }
 
     func failed(_ connection: PeerConnection, _ reason: String) {
@@ -100,11 +100,10 @@ final class TransportTrace: Sendable {
                 fields: [.peer(id.rawValue), .address(address), .reason(reason)])
         case .incoming(let address):
             let id = connection.member?.id ?? 0
-            guard isNew("failed", about: id, "\(address) \(reason)") else { return }
-            tracer.warning(
-                .frameRejected,
-                "a connection to \(address) \(id == 0 ? "" : "from node \(id) ")was closed: \(reason)",
-                fields: [.peer(id.rawValue), .address(address), .reason(reason)])
+            let sender = connection.remoteHost
+            let message = "a connection to \(address)\(Self.source(id, at: sender)) was closed: \(reason)"
+            guard let line = admit(message, about: id, from: sender) else { return }
+            tracer.warning(.frameRejected, line, fields: [.peer(id.rawValue), .address(address), .reason(reason)])
         }
     }
 
@@ -127,11 +126,30 @@ final class TransportTrace: Sendable {
             ? "expected node \(id) at \(address), found node \(refusal.node)" : "at \(address): \(refusal.reason)"
     }
 
-    private func isNew(_ what: String, about id: NodeID, _ reason: String, isLimited: Bool = false) -> Bool {
-        let text = "\(id) \(what) \(reason)"
-        return written.withLock { written in
+    /// Returns words such as “ from node 2 at 10.0.0.2”, without the parts that are unknown.
+    private static func source(_ id: NodeID, at host: String?) -> String {
+        let node = id == 0 ? "" : " from node \(id)"
+        guard let host else { return node }
+        return id == 0 ? " from \(host)" : "\(node) at \(host)"
+    }
+
+    /// Returns the line for an event of an incoming connection; nil if it was written already, or is above the quota.
+    private func admit(_ message: String, about id: NodeID, from sender: String?) -> String? {
+        let text = "\(id) \(message)"
+        guard !written.withLock({ $0.contains(text) }),
+            let unlogged = refusals.withLock({ $0.next(message, from: sender) }), insert(text)
+        else { return nil }
+        return unlogged == 0 ? message : "\(message) (\(unlogged) earlier connections were not logged)"
+    }
+
+    private func isNew(_ what: String, about id: NodeID, _ reason: String) -> Bool {
+        insert("\(id) \(what) \(reason)")
+    }
+
+    /// Records that an event is written, and returns whether it is new.
+    private func insert(_ text: String) -> Bool {
+        written.withLock { written in
             if written.contains(text) { return false }
-            if isLimited, refusals.withLock({ $0.next() }) == nil { return false }
             if written.count >= 256 { written.removeAll() }
             written.insert(text)
             return true

@@ -65,7 +65,7 @@ struct CertificatePathTests {
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let verified = eventLoop.makePromise(of: Void.self)
         let log = HandshakeTests.Log()
-        let listener = TLSListener(server, admit: { _ in nil }, refused: { log.add($0) })
+        let listener = TLSListener(server, admit: { _ in nil }, refused: { reason, _ in log.add(reason) })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.closeFuture.whenComplete { _ in verified.fail(ChannelError.eof) }
             return channel.eventLoop.makeCompletedFuture {

@@ -81,7 +81,8 @@ struct HandshakeTests {
         let ended = eventLoop.makePromise(of: Void.self)
         let listener = TLSListener(
             server, timeout: timeout,
-            admit: { $0.role < .write ? "it needs the role write" : nil }, refused: { atServer.add($0) })
+            admit: { $0.role < .write ? "it needs the role write" : nil },
+            refused: { reason, _ in atServer.add(reason) })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.closeFuture.cascade(to: ended)
             return channel.eventLoop.makeCompletedFuture {
@@ -320,7 +321,7 @@ struct HandshakeTests {
         let log = Log()
         let listener = TLSListener(
             server, maximumHandshakes: 3, timeout: .seconds(3600), admit: { _ in nil },
-            refused: { log.add($0) })
+            refused: { reason, _ in log.add(reason) })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture { try listener.secure(channel) }
         }.bind(host: "127.0.0.1", port: 0).get()
@@ -337,7 +338,7 @@ struct HandshakeTests {
     @Test("Silent connections do not evict one whose handshake has begun")
     func silentFirst() throws {
         let loop = EmbeddedEventLoop()
-        let listener = TLSListener(server, maximumHandshakes: 3, admit: { _ in nil }, refused: { _ in })
+        let listener = TLSListener(server, maximumHandshakes: 3, admit: { _ in nil }, refused: { _, _ in })
         let channels = (0..<5).map { _ in EmbeddedChannel(loop: loop) }
         for channel in channels {
             try listener.secure(channel)
@@ -357,7 +358,8 @@ struct HandshakeTests {
         options.certificates = server
         options.maximumConnections = 12
         let socket = try await SocketListener.listen(
-            on: RaftAddress("tcp:127.0.0.1:0"), eventLoops: eventLoop, options: options, refused: { log.add($0) },
+            on: RaftAddress("tcp:127.0.0.1:0"), eventLoops: eventLoop, options: options,
+            refused: { reason, _ in log.add(reason) },
             initializer: { $0.eventLoop.makeSucceededVoidFuture() })
         let port = try #require(socket.address.port)
         var clients: [any Channel] = []
@@ -395,7 +397,7 @@ struct HandshakeTests {
     func replaced() async throws {
         let own = try Certificates(Self.files(test, "member-2"), maximumAge: .seconds(5))
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-        let listener = TLSListener(server, admit: { _ in nil }, refused: { _ in })
+        let listener = TLSListener(server, admit: { _ in nil }, refused: { _, _ in })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture { try listener.secure(channel) }
         }.bind(host: "127.0.0.1", port: 0).get()
@@ -442,7 +444,7 @@ struct HandshakeTests {
             let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
             let verified = eventLoop.makePromise(of: Void.self)
             let log = Log()
-            let listener = TLSListener(server, admit: { _ in nil }, refused: { log.add($0) })
+            let listener = TLSListener(server, admit: { _ in nil }, refused: { reason, _ in log.add(reason) })
             let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try listener.secure(channel)

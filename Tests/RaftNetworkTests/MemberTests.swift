@@ -177,7 +177,7 @@ struct MemberTests {
     func records() {
         let sink = MemorySink(capacity: 4096)
         let trace = TransportTrace(tracer: RaftTracer(sink: sink, level: .debug))
-        for number in 0..<100 { trace.refusedConnection("reason \(number)") }
+        for number in 0..<100 { trace.refusedConnection("reason \(number)", from: "10.0.0.1") }
         #expect((1...20).contains(sink.events(of: .handshakeFailed).count))
     }
 

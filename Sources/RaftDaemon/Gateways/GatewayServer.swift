@@ -121,7 +121,7 @@ public final class GatewayServer: Service {
                     }
                     return try gateway.configureWithoutRole(channel, meter: meter)
                 }
-                connection.logRefusal("\(channel.remoteAddress?.ipAddress ?? "it") \(reason)")
+                connection.logRefusal(becauseClient: reason)
                 handler.close(after: Self.timeoutOfRefusal)
                 return try gateway.configureForRefusal(channel, reason: "this client \(reason)", meter: meter)
             }

@@ -100,7 +100,8 @@ package final class Listener: Sendable {
         let name = "\(address)"
         let hasTLS = socketOptions.certificates(for: address) != nil
         let socket = try await SocketListener.listen(
-            on: address, eventLoops: eventLoops, options: socketOptions, refused: { self.logRefusal($0, at: name) },
+            on: address, eventLoops: eventLoops, options: socketOptions,
+            refused: { self.logRefusal($0, from: $1, at: name) },
             initializer: { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try self.accept(channel, at: name, hasTLS: hasTLS, serve: serve)
@@ -146,7 +147,7 @@ package final class Listener: Sendable {
         switch admission {
         case .draining: throw ChannelError.ioOnClosedChannel
         case .full(let reason):
-            logRefusal(reason, at: address)
+            Connection(channel: channel, address: address, listener: self).logRefusal(reason)
             throw TransportError(reason)
         case .admitted(let evicted): evicted?.closeSocket()
         }
@@ -205,10 +206,11 @@ package final class Listener: Sendable {
         state.withLock { $0.connections[ObjectIdentifier(channel)]?.evictionOrder = nil }
     }
 
-    /// Logs why a client was rejected, unless too many were in this second.
-    func logRefusal(_ reason: String, at address: String) {
+    /// Logs why a client was rejected, unless too many were in this minute.
+    /// - Parameter sender: The IP address of the client, which `reason` names already.
+    func logRefusal(_ reason: String, from sender: String?, at address: String) {
         options.onRefusal()
-        guard let unlogged = state.withLock({ $0.refusals.next() }) else { return }
+        guard let unlogged = state.withLock({ $0.refusals.next(reason, from: sender) }) else { return }
         options.sockets.tracer.event(
             .clientRefused, "\(options.names.one) was refused: \(reason)",
             fields: [.address(address), .reason(reason)] + (unlogged > 0 ? [.count(unlogged)] : []))

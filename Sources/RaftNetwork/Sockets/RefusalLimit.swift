@@ -1,30 +1,44 @@
 import RaftPlatform
 
-/// Limits the number of rejected connections that are traced, so that other processes cannot flood the log.
+/// Limits the number of rejected connections that are logged, so that other processes cannot flood the log.
+///
+/// A sender chooses the reason with its bytes, so each sender has a quota. That of all senders is larger, so that one
+/// scanner does not hide a misconfigured member or client.
 package struct RefusalLimit {
-    private static let perSecond = 10
+    /// The maximum numbers of records in a minute.
+    private static let quota = (perReason: 3, perSender: 10, total: 50)
+    private static let minute: UInt64 = 60_000_000_000
 
-    /// The start of the present second, in `MonotonicClock` nanoseconds.
+    /// The start of the present minute, in `MonotonicClock` nanoseconds.
     private var since: UInt64 = 0
-    private var traced = 0
-    private var untold = 0
+    /// The rejections that were logged in this minute. It has at most `quota.total` elements.
+    private var logged: [(sender: String?, reason: String)] = []
+    private var unlogged = 0
 
     package init() {}
 
-    /// Counts a rejection that may be traced.
-    /// - Returns: The number of earlier rejections that were not traced; nil if this one must not be traced either.
-    package mutating func next() -> Int? {
-        let now = MonotonicClock.nanoseconds()
-        if now - since >= 1_000_000_000 {
+    /// Counts a rejection that may be logged.
+    /// - Parameter sender: The IP address of the other end; nil for all that have none.
+    /// - Returns: The number of earlier rejections that were not logged; nil if this one must not be logged either.
+    package mutating func next(_ reason: String, from sender: String?) -> Int? {
+        next(reason, from: sender, at: MonotonicClock.nanoseconds())
+    }
+
+    /// Counts a rejection at a time in nanoseconds, which never decreases.
+    package mutating func next(_ reason: String, from sender: String?, at now: UInt64) -> Int? {
+        if now - since >= Self.minute {
             since = now
-            traced = 0
+            logged = []
         }
-        guard traced < Self.perSecond else {
-            untold += 1
+        let own = logged.filter { $0.sender == sender }
+        let repetitions = own.count(where: { $0.reason == reason })
+        guard logged.count < Self.quota.total, own.count < Self.quota.perSender, repetitions < Self.quota.perReason
+        else {
+            unlogged += 1
             return nil
         }
-        traced += 1
-        defer { untold = 0 }
-        return untold
+        logged.append((sender, reason))
+        defer { unlogged = 0 }
+        return unlogged
     }
 }

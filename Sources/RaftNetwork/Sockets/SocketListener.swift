@@ -65,12 +65,12 @@ package enum SocketListener {
     /// - Parameters:
     ///   - eventLoops: One event loop, or a group whose loops get the connections round robin.
     ///   - refused: Receives the reason, in one line, when a process may not connect or not continue, for example
-    ///     because of its certificate. Called on the event loop of the connection.
+    ///     because of its certificate, and its IP address. Called on the event loop of the connection.
     ///   - initializer: Prepares each accepted channel.
     /// - Throws: `TransportError`, one line that says what to do.
     package static func listen(
         on address: RaftAddress, eventLoops: any EventLoopGroup, options: Options,
-        refused: @escaping @Sendable (String) -> Void,
+        refused: @escaping @Sendable (_ reason: String, _ sender: String?) -> Void,
         initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) async throws -> ListeningSocket {
         let isTCPAllowed =
@@ -116,7 +116,7 @@ package enum SocketListener {
                     if credentials.isAllowed(allowedUserIDs: allowed) { return initializer(channel) }
                     // Without the id of the process, so that repeated attempts of one program have the same text.
                     let reason = "a process of user \(credentials.userID) may not connect to \(address)"
-                    refused(reason)
+                    refused(reason, nil)
                     // NIO closes a channel whose initializer fails.
                     return channel.eventLoop.makeFailedFuture(TransportError(reason))
                 }

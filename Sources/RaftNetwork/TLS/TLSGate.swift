@@ -218,7 +218,7 @@ final class TLSGate: ChannelInboundHandler {
         guard phase != .ended else { return }
         ended()
         if let listener {
-            listener.refused("\(other) \(reason)")
+            listener.refused("\(other) \(reason)", other)
         } else {
             context.fireErrorCaught(TransportError("\(other) \(reason)"))
         }

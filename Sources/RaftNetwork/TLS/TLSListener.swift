@@ -13,8 +13,8 @@ package struct TLSListener: Sendable {
     let defersAdmission: Bool
     /// Returns why the owner of a certificate may not connect, or nil.
     let admit: @Sendable (CertifiedIdentity) -> String?
-    /// Receives the reason why a connection was rejected.
-    let refused: @Sendable (String) -> Void
+    /// Receives the reason why a connection was rejected, and the IP address of its other end.
+    let refused: @Sendable (_ reason: String, _ sender: String?) -> Void
     /// The connections on which TLS has not begun.
     let handshakes: HandshakeQueue
 
@@ -30,7 +30,8 @@ package struct TLSListener: Sendable {
         _ certificates: Certificates, maximumHandshakes: Int = 256,
         timeout: Duration = .seconds(5), applicationProtocols: ApplicationProtocols? = nil,
         clientCertificates: ClientCertificates = .required, defersAdmission: Bool = false,
-        admit: @escaping @Sendable (CertifiedIdentity) -> String?, refused: @escaping @Sendable (String) -> Void
+        admit: @escaping @Sendable (CertifiedIdentity) -> String?,
+        refused: @escaping @Sendable (_ reason: String, _ sender: String?) -> Void
     ) {
         self.certificates = certificates
         self.timeout = timeout

@@ -64,6 +64,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     private(set) var provenID: NodeID?
     /// The node to which the other end's certificate belongs. Nil without TLS.
     private var certifiedID: NodeID?
+    /// The IP address of the other end; nil if it has none. Stays after the end of the connection.
+    private(set) var remoteHost: String?
 
     init(_ origin: Origin, attempt: Int = 0, peers: PeerConnections) {
         self.origin = origin
@@ -107,6 +109,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     }
 
     func channelActive(context: ChannelHandlerContext) {
+        remoteHost = context.remoteAddress?.ipAddress
         guard peers.connected(self) else { return close() }
         let timeout = TimeAmount(peers.options.handshakeTimeout)
         // Cancelled at the end at the latest. A weak reference would make each retain of this object slow.

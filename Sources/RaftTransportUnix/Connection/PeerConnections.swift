@@ -243,7 +243,7 @@ final class PeerConnections {
     func accept(_ channel: any Channel, on address: String) throws {
         guard !isShutDown, acceptedCount < options.maximumConnections else {
             let reason = "all \(acceptedCount) allowed connections are in use"
-            if !isShutDown { trace.refusedConnection(reason) }
+            if !isShutDown { trace.refusedConnection(reason, from: channel.remoteAddress?.ipAddress) }
             throw TransportError(reason)
         }
         try channel.pipeline.syncOperations.addHandler(PeerConnection(.incoming(address), peers: self))
@@ -459,7 +459,7 @@ final class PeerConnections {
     }
 
     func refused(_ connection: PeerConnection, _ refusal: Refusal) {
-        trace.refused(connection.origin, refusal)
+        trace.refused(connection, refusal)
         if case .outgoing(let id, let address) = connection.origin { unreachable(id, "\(address): \(refusal.reason)") }
     }
 
