@@ -79,6 +79,18 @@ tests:
         exp_samples:
           - { labels: '{alertname="RaftLeaderChanges", job="raftd"}', value: 1 }
 
+  - name: a crash loop fires although every scrape succeeds, but neither two restarts nor another program do
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'process_start_time_seconds{job="raftd", instance="a"}', values: 1x9 600x9 1200x9 1800x9 }
+      - { series: 'process_start_time_seconds{job="raftd", instance="b"}', values: 1x9 600x9 1200x19 }
+      - { series: 'process_start_time_seconds{job="other", instance="c"}', values: 0+60x39 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 35m
+        exp_samples: [{ labels: '{alertname="RaftNodeRestarts", job="raftd", instance="a"}', value: 1 }]
+
   - name: a cluster tolerates fewer failures than its voters should, whatever its learners
     interval: 1m
     input_series:

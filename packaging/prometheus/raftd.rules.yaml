@@ -27,6 +27,14 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           description: Start it, or read its log. The cluster can lose one voter less.
 
+      # A node that is back before the next scrape never looks down. An upgrade and its rollback are two restarts.
+      - alert: RaftNodeRestarts
+        expr: changes(process_start_time_seconds{job=~"raftd.*"}[1h]) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times within an hour"
+          description: Read the end of each run in its log, and look for a lack of memory in the kernel's log.
+
       # Asks all nodes, so it is silent if only the leader cannot be scraped.
       - alert: RaftNotWritable
         expr: max by (job) (raft_writable) == 0
