@@ -18,7 +18,7 @@ extension RealProcesses {
             let empty = try await cluster.raftctl(["member", "change"])
             #expect(empty.code == 64)
             let learner = try await cluster.raftctl(["transfer-leader", "8"])
-            #expect(learner.code == 1 && learner.complains(of: "node 8 is not a member"))
+            #expect(learner.code == 4 && learner.complains(of: "node 8 is not a member"))
             let removed = try await cluster.raftctl(["member", "remove", "3"])
             #expect(removed.code == 0, "\(removed.error)")
             try await waitUntil("node 3 knows that it was removed") {

@@ -30,6 +30,8 @@ struct ExitStatusTests {
         #expect(status(.refused, .committed) == 4)
         #expect(status(.formation) == 4)
         #expect(status(.tooLarge) == 4)
+        #expect(status(.changeRejected) == 4)
+        #expect(status(.transferFailed) == 4)
     }
 
     @Test("A change with an unknown outcome is exit code 5, whatever the reason")
