@@ -44,15 +44,16 @@ private func takeSnapshot(_ global: GlobalOptions, compacting: Bool) async throw
     await client.close()
     let snapshot = taken.snapshot
     let purged = taken.purged
-    let checksum = hexadecimal(snapshot.checksum)
+    // A state on disk is its own snapshot, which then has no body to measure (rule S11).
+    let bytes: UInt64? = snapshot.isInState ? nil : snapshot.size
+    let checksum: String? = snapshot.isInState ? nil : hexadecimal(snapshot.checksum)
     switch global.output {
     case .text:
-        try StandardOutput.write(
-            "snapshot at entry \(snapshot.last), \(snapshot.size) bytes, checksum \(checksum); "
-                + "the log begins after entry \(purged)\n")
+        let body = checksum.map { "\(snapshot.size) bytes, checksum \($0)" } ?? "in the state machine's own files"
+        try StandardOutput.write("snapshot at entry \(snapshot.last), \(body); the log begins after entry \(purged)\n")
     case .json:
         try StandardOutput.write(json: [
-            "index": snapshot.last.index.rawValue, "term": snapshot.last.term.rawValue, "bytes": snapshot.size,
+            "index": snapshot.last.index.rawValue, "term": snapshot.last.term.rawValue, "bytes": bytes,
             "checksum": checksum, "purgedIndex": purged.rawValue,
         ])
     }
