@@ -70,14 +70,17 @@ package final class ChannelTransport: Transport {
 
     package var counts: TransportStatistics? { statistics }
 
+    /// Returns whether the cluster's name and the client addresses are short enough for a handshake.
+    package static func fitsInHandshake(_ identity: NodeIdentity) -> Bool {
+        Hello(identity: identity, expected: 0).encode().count + FrameLayout.minimumLength
+            <= FrameLayout.maximumHandshakeLength
+    }
+
     package func start(identity: NodeIdentity, receiver: any TransportReceiver) async throws {
         guard !addresses.isEmpty else {
             throw TransportError("the address to listen on is missing: other members could not reach this node")
         }
-        guard
-            Hello(identity: identity, expected: 0).encode().count + FrameLayout.minimumLength
-                <= FrameLayout.maximumHandshakeLength
-        else {
+        guard Self.fitsInHandshake(identity) else {
             throw TransportError("the cluster's name and the client addresses exceed the handshake's limit of 4 KiB")
         }
         try (provider as? SocketChannels)?.checkCertificate(of: identity)

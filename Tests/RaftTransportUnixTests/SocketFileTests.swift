@@ -150,7 +150,7 @@ struct SocketFileTests {
         await second.stop()
         let open = try await TestNode.start(1, on: "tcp:0.0.0.0:0")
         await open.stop()
-        await expectFailure("listen on an IP address") { try await TestNode.start(1, on: "tcp:localhost:0") }
+        await expectFailure("listen on an IP address") { try await TestNode.start(1, on: "tcp:node-1:0") }
         await expectFailure("the address to listen on is missing") {
             let node = TestNode(1, listeningOn: [], options: UnixTransportOptions())
             try await node.transport.start(identity: node.identity(), receiver: node.recorder)

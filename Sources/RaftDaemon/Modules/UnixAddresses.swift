@@ -1,4 +1,7 @@
 import RaftCore
+import RaftMembership
+import RaftNetwork
+import RaftTransportUnix
 
 /// Checks the addresses in the settings for the transport `unix`.
 enum UnixAddresses {
@@ -42,9 +45,30 @@ enum UnixAddresses {
             let setting = AddressSetting(
                 text: text, key: isOwn ? "transport.listen" : "members",
                 element: isOwn ? position : configuration.members.firstIndex { $0.id == configuration.id })
-            _ = try setting.address()
-            if configuration.listen[..<position].contains(text) { throw setting.problem("\(text) is given twice") }
+            if !isOwn, InternetAddress.problem(listeningOn: try setting.address()) != nil {
+                let wildcard = try setting.address().with(host: "0.0.0.0")
+                throw SettingsProblem(
+                    "transport.listen",
+                    "is empty, and the node cannot listen on the host name in \(text), its address in members: set it "
+                        + "to [\(wildcard)], or to an IP address of this host")
+            }
+            try setting.checkListenable(after: configuration.listen[..<position])
             try checkClearText(setting)
+        }
+        try checkLengths(configuration)
+    }
+
+    /// Checks that the addresses that the node tells other members fit in its messages.
+    private static func checkLengths(_ configuration: NodeSettings) throws {
+        let identity = NodeIdentity(
+            clusterName: configuration.cluster, member: Member(id: configuration.id, incarnation: 1),
+            clientAddresses: configuration.clientsAdvertise)
+        guard ChannelTransport.fitsInHandshake(identity) else {
+            throw SettingsProblem("clients.advertise", "exceeds the handshake's limit of 4 KiB: list fewer addresses")
+        }
+        let limit = ProbeReply.maximumAddressBytes
+        if configuration.discoveryModule != nil, let first = configuration.advertise.first, first.utf8.count > limit {
+            throw SettingsProblem("transport.advertise", element: 0, "is longer than \(limit) bytes: shorten it")
         }
     }
 
@@ -77,6 +101,27 @@ struct AddressSetting {
             "\(text) is a wildcard address, and no program can connect to it: write the host's own address or "
                 + "name here, and \(text) where the node listens")
     }
+
+    /// Checks an address on which the node is to listen.
+    /// - Parameter earlier: The addresses before it in the same list.
+    func checkListenable(after earlier: ArraySlice<String>) throws(SettingsProblem) {
+        if let reason = InternetAddress.problem(listeningOn: try address()) { throw problem(reason) }
+        guard let other = earlier.first(where: { overlaps($0) }) else { return }
+        throw problem(other == text ? "\(text) is given twice" : "\(text) overlaps with \(other): remove one of them")
+    }
+
+    /// Returns whether no host can listen on both addresses. Whether IPv6 also covers IPv4 depends on the host.
+    func overlaps(_ other: String) -> Bool {
+        if text == other { return true }
+        let port = Self.port(of: text)
+        let isSameFamily = text.hasPrefix("tcp:[") == other.hasPrefix("tcp:[")
+        return port != 0 && port == Self.port(of: other) && isSameFamily
+            && [text, other].contains(where: AdvertisedAddresses.isWildcard)
+    }
+
+    /// Returns the TCP port; zero if there is none. Inlining this crashes the optimiser of Swift 6.3.1.
+    @inline(never)
+    private static func port(of text: String) -> Int { (try? RaftAddress(text))?.port ?? 0 }
 
     func problem(_ message: String) -> SettingsProblem {
         SettingsProblem(key, element: element, message)

@@ -58,9 +58,10 @@ enum AdvertisedAddresses {
         guard case .tcp(let host, let port) = (try? RaftAddress(address))?.kind,
             case .tcp(_, port) = (try? RaftAddress(listening))?.kind
         else { return false }
-        // The address of a host name is not known before the node starts.
+        // The address of a host name is not known before the node starts, but other hosts never reach loopback.
         let isName = !host.contains(":") && host.utf8.contains { $0 != UInt8(ascii: ".") && !(48...57).contains($0) }
-        return isWildcard(listening) || isName
+        if isWildcard(listening) { return true }
+        return isName && isReachableFromOutside(address) == isReachableFromOutside(listening)
     }
 
     static func isWildcard(_ address: String) -> Bool { (try? RaftAddress(address))?.isWildcard ?? false }

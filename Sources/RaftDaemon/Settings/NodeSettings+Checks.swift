@@ -40,6 +40,9 @@ extension NodeSettings {
     }
 
     private func checkMembers() throws(SettingsProblem) {
+        guard members.count <= Membership.maximumMembers else {
+            throw SettingsProblem("members", "has more than \(Membership.maximumMembers) members: list fewer")
+        }
         for (position, member) in members.enumerated() {
             if let earlier = members[..<position].first(where: { $0.id == member.id }) {
                 throw SettingsProblem(
@@ -147,22 +150,16 @@ extension NodeSettings {
         allowedBy: String, others: [(taken: [String], by: String, needs: String)]
     ) throws(SettingsProblem) {
         for (position, text) in addresses.enumerated() {
-            let address: RaftAddress
-            do {
-                address = try RaftAddress(text)
-            } catch {
-                throw SettingsProblem(key, element: position, error.message)
-            }
+            let setting = AddressSetting(text: text, key: key, element: position)
+            let address = try setting.address()
             if case .tcp = address.kind, !isTCPAllowed(address) {
-                throw SettingsProblem(
-                    key, element: position, UnixAddresses.clearText(address, lets: deed, allowedBy: allowedBy))
+                throw setting.problem(UnixAddresses.clearText(address, lets: deed, allowedBy: allowedBy))
             }
-            if addresses[..<position].contains(text) {
-                throw SettingsProblem(key, element: position, "\(text) is given twice")
-            }
-            for other in others where other.taken.contains(text) {
-                throw SettingsProblem(
-                    key, element: position, "\(text) is the address for \(other.by); \(other.needs) another")
+            try setting.checkListenable(after: addresses[..<position])
+            for other in others {
+                guard let taken = other.taken.first(where: { setting.overlaps($0) }) else { continue }
+                let relation = taken == text ? "is" : "overlaps with \(taken),"
+                throw setting.problem("\(text) \(relation) the address for \(other.by); \(other.needs) another")
             }
         }
     }

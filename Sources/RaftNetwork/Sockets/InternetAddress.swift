@@ -13,15 +13,28 @@ package enum InternetAddress {
                 + "TLS, or allow insecure TCP explicitly")
     }
 
+    /// Returns why no host can listen on this address, or nil.
+    package static func problem(listeningOn address: RaftAddress) -> String? {
+        guard case .tcp(let host, let port) = address.kind, local(host: host, port: port) == nil else { return nil }
+        return nameProblem(host: host, port: port)
+    }
+
+    private static func nameProblem(host: String, port: UInt16) -> String {
+        "\(host) is not an IP address: listen on an IP address of this host, or on all of them with tcp:0.0.0.0:\(port)"
+    }
+
+    /// Returns the socket address on which to listen. No name is looked up, because it may stand for other hosts too.
+    private static func local(host: String, port: UInt16) -> SocketAddress? {
+        try? SocketAddress(ipAddress: host == "localhost" ? "127.0.0.1" : host, port: Int(port))
+    }
+
     /// Binds a TCP socket.
     /// - Returns: Its descriptor.
     static func bind(_ address: RaftAddress, host: String, port: UInt16) throws(TransportError) -> CInt {
         func wrong(_ why: String) -> TransportError {
             TransportError("cannot listen on address \(address): \(why)")
         }
-        guard let target = try? SocketAddress(ipAddress: host, port: Int(port)) else {
-            throw wrong("listen on an IP address, for example tcp:127.0.0.1:\(port)")
-        }
+        guard let target = local(host: host, port: port) else { throw wrong(nameProblem(host: host, port: port)) }
         let descriptor = Platform.makeSocket(family: target.protocol == .inet6 ? AF_INET6 : AF_INET)
         guard descriptor >= 0 else { throw wrong("\(SystemError.last())") }
         var yes: CInt = 1
