@@ -27,10 +27,9 @@ extension RealProcesses {
             _ = try await cluster.client().put("key", "value")
             cluster.kill(1)
             let before = try files(in: cluster.path("1"))
-            for command in [["run"], ["recover", "--survivor", "1"]] {
+            for command in [["check"], ["run"], ["recover", "--survivor", "1"]] {
                 let ran = try await raftd(command + ["--set", "storage.module=\(other)"], node: 1, of: cluster)
-                // The storage memory is rejected with the settings, and the others when they are opened.
-                #expect(ran.code == (other == "memory" ? 64 : 1), "\(ran.error)")
+                #expect(ran.code == 64, "\(ran.error)")
                 #expect(ran.error.contains("has the storage \(own), but this node uses \(other)"), "\(ran.error)")
             }
             #expect(try files(in: cluster.path("1")) == before)

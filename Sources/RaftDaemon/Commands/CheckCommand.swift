@@ -1,5 +1,7 @@
 import ArgumentParser
+import RaftCore
 import RaftPlatform
+import RaftService
 
 /// `check`
 struct CheckCommand: DaemonCommand {
@@ -14,7 +16,19 @@ struct CheckCommand: DaemonCommand {
 
     static func check(_ settings: RaftSettings, _ registry: ModuleRegistry) throws {
         var configuration = try settings.load(registry)
+        try configuration.checkOwner()
         configuration.hints += try configuration.checkCertificates()
+        try DescriptorBudget(for: configuration).checkThreads()
+        // These modules check their settings when they are made, and open nothing before the node starts.
+        let context = ModuleContext(configuration: configuration)
+        do {
+            _ = try registry.machine(configuration.machineModule).make(context)
+            _ = try registry.transport(configuration.transportModule).make(context)
+        } catch let problem as SettingsProblem {
+            throw configuration.settings.error(problem)
+        } catch let error as StorageError where error.code == .foreign {
+            throw DaemonError(.usage, error.message)
+        }
         printText(configuration.report)
     }
 }

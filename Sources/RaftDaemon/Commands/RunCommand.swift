@@ -57,8 +57,14 @@ struct RunCommand: DaemonCommand {
         banner: String? = nil
     ) async throws {
         let service = ServiceEnvironment(variables: ProcessInfo.processInfo.environment)
-        let node = try await DaemonNode.start(
-            configuration: configuration, registry: registry, service: service, ownsProcess: true)
+        let node: DaemonNode
+        do {
+            node = try await DaemonNode.start(
+                configuration: configuration, registry: registry, service: service, ownsProcess: true)
+        } catch let error as StorageError where error.code == .foreign {
+            // The settings name another node, cluster or state machine than the data, and no restart changes that.
+            throw DaemonError(.usage, error.message)
+        }
         // The signals are trapped before the node reports that it is ready.
         let stop = await UnixSignalsSequence(trapping: [.sigterm, .sigint] + (sources == nil ? [.sighup] : []))
         var services: [any Service] = [TraceLevelSignal(node: node), MemoryTrimming()]

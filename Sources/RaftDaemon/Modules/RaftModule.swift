@@ -81,7 +81,8 @@ public struct RaftModule: Sendable {
     /// - Parameters:
     ///   - settings: Only for values that do not change what commands do, such as a log level. If they do, nodes with
     ///     different settings silently diverge: change such a value by a command.
-    ///   - make: Returns the state machine in its initial state, which must be the same on every node.
+    ///   - make: Returns the state machine in its initial state, which must be the same on every node. It opens
+    ///     nothing: the command `check` calls it too.
     public static func machine<Machine: StateMachine>(
         _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> Machine
@@ -141,7 +142,8 @@ public struct RaftModule: Sendable {
     }
 
     /// A transport between members, chosen by `transport.module`.
-    /// - Parameter make: Returns the transport. It must listen on the addresses in ``ModuleContext/listen``.
+    /// - Parameter make: Returns the transport, which must listen on the addresses in ``ModuleContext/listen``. It
+    ///   opens nothing: the command `check` calls it too.
     public static func transport(
         _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> TransportProvider

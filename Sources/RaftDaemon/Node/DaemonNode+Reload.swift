@@ -76,6 +76,8 @@ extension DaemonNode {
     }
 
     private func adopt(_ new: NodeSettings) throws -> Reload {
+        // The next start would fail.
+        try new.checkOwner()
         let revoked = Set(try new.settings.list("tls.revokedKeys").compactMap { KeyFingerprint($0) })
         var changeable = Self.changeable
         for gateway in new.listeningGateways {

@@ -15,7 +15,7 @@ extension NodeSettings {
         try checkSinks()
         try checkSpans(registry)
         let context = ModuleContext(configuration: self)
-        _ = try registry.storage(storageModule).make(context)
+        try checkStorage(registry.storage(storageModule).make(context))
         try registry.transport(transportModule).check(context)
         let machine = try registry.machine(machineModule)
         for name in gateways {

@@ -138,7 +138,7 @@ contents() { find /var/lib/raftd/3 /var/lib/raftd/3.mark -type f ! -name LOCK ! 
 contents >"$work/before"
 timeout 60 setpriv --reuid raftd --regid raftd --clear-groups \
     $plugin run --config /etc/raftd/3.yaml --set machine.module=sql 2>"$work/other.log"
-check "it exits with 1" test $? = 1
+check "it exits with 64" test $? = 64
 check "it names both state machines" grep -q "the cluster has the state machine '.*', and this node has" "$work/other.log"
 check "it has changed nothing" diff "$work/before" <(contents)
 check "raftd starts on that data" systemctl start raftd@3
