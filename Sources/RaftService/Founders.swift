@@ -50,12 +50,14 @@ package struct Founders: Sendable {
     /// - Returns: The identity of the new cluster, or of the one that this node is a member of already.
     func bootstrap(_ raft: Raft<some StateMachine>, named: [NodeID: String] = [:]) async throws(RaftError) -> ClusterID
     {
+        let status = await raft.status()
+        let isFormed = !status.membership.isEmpty && status.pendingRestore == nil
+        if isFormed { try Self.checkWereMembers(named.isEmpty ? members ?? [:] : named, of: status.membership) }
         guard named.isEmpty else {
             if discoverer == nil { return try await raft.bootstrap(named) }
             throw RaftError(.formation, "node \(raft.host.node) uses discovery: bootstrap it without naming members")
         }
-        let status = await raft.status()
-        if let cluster = status.cluster, !status.membership.isEmpty, status.pendingRestore == nil { return cluster }
+        if let cluster = status.cluster, isFormed { return cluster }
         if let discoverer { return try await discoverer.bootstrap(raft) }
         guard let members, let lowest = members.keys.min() else {
             throw RaftError(
@@ -67,5 +69,16 @@ package struct Founders: Sendable {
                 "this is node \(status.node), and node \(lowest) forms the cluster: use its endpoint instead")
         }
         return try await raft.bootstrap(members)
+    }
+
+    /// Throws if a repeated bootstrap names a node that the cluster never had, because success would suggest that it
+    /// was added. A founder that was removed since is no obstacle, so the call stays idempotent.
+    private static func checkWereMembers(_ listed: [NodeID: String], of membership: Membership) throws(RaftError) {
+        let known = Set(membership.highestIncarnations.map(\.id))
+        guard let stranger = listed.filter({ !known.contains($0.key) }).min(by: { $0.key < $1.key }) else { return }
+        throw RaftError(
+            .formation,
+            "the cluster exists already, and a bootstrap does not add node \(stranger.key): run raftctl member add "
+                + "\(stranger.key)=\(stranger.value)")
     }
 }

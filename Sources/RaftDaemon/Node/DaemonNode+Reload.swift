@@ -21,6 +21,9 @@ extension DaemonNode {
             var parts: [String] = []
             if !adopted.isEmpty { parts.append("in effect now: \(adopted.joined(separator: ", "))") }
             if !deferred.isEmpty { parts.append("in effect after a restart: \(deferred.joined(separator: ", "))") }
+            if deferred.contains("members") {
+                parts.append("members changes no cluster that exists: use raftctl member add, remove or address")
+            }
             return "the settings were reloaded; "
                 + (parts.isEmpty ? "nothing has changed" : parts.joined(separator: "; "))
         }

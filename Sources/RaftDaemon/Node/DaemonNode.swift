@@ -101,13 +101,7 @@ package final class DaemonNode: Service {
         var context = context
         let configuration = context.configuration
         let tracer = context.tracer
-        for hint in configuration.hints {
-            if hint.isIgnored {
-                tracer.warning(.settingsIgnored, "\(hint)", fields: [.reason(hint.message)])
-            } else {
-                tracer.notice(.settingsHint, "\(hint)", fields: [.reason(hint.message)])
-            }
-        }
+        log(configuration.hints, to: tracer)
         try DescriptorBudget(for: configuration).checkThreads()
         let inherited = try InheritedSockets(service.sockets, configuration)
         context.inheritedSockets = inherited.peers
@@ -169,6 +163,27 @@ package final class DaemonNode: Service {
         }
     }
 
+    private static func log(_ hints: [SettingsHint], to tracer: RaftTracer) {
+        for hint in hints {
+            if hint.isIgnored {
+                tracer.warning(.settingsIgnored, "\(hint)", fields: [.reason(hint.message)])
+            } else {
+                tracer.notice(.settingsHint, "\(hint)", fields: [.reason(hint.message)])
+            }
+        }
+    }
+
+    /// Logs once where the settings differ from the cluster's configuration. It waits until the node serves, because
+    /// the configuration on its disk may be outdated.
+    private func compareMembers() async {
+        let configuration = self.configuration
+        // A restored node is about to add the listed members.
+        guard await raft.status().pendingRestore == nil else { return }
+        let serves = RaftCondition("the node to serve") { $0.standing.serves }
+        guard let status = try? await raft.wait(for: serves) else { return }
+        Self.log(configuration.makeHints(comparedWith: status.membership), to: tracer)
+    }
+
     private static func makeService(
         of raft: Raft<AnyStateMachine>, machine: StateMachineModule, discoverer: Discoverer?, context: ModuleContext
     ) -> RaftService<AnyStateMachine> {
@@ -215,6 +230,7 @@ package final class DaemonNode: Service {
     /// - Throws: `RaftError` if the node stopped itself.
     package func run() async throws {
         async let _ = reporter.reportWhenServing(raft, health: metrics.health)
+        async let _ = compareMembers()
         do {
             try await service.run(willStop: reporter.stop)
         } catch {

@@ -229,10 +229,21 @@ extension NodeSettings {
         } else if settings.isSet("tls.revokedKeys"), listeningGateways.allSatisfy({ $0.tls == nil }) {
             add("tls.revokedKeys", isIgnored: true, "has no effect: the node has no certificates")
         }
-        for module in registry.modules where module.kind == .spanExporter && spans != .module(module.name) {
-            guard let key = module.settings.map({ "\(module.section).\($0.name)" }).first(where: settings.isSet)
+        for module in registry.modules {
+            guard let reason = whyUnused(module),
+                let key = module.settings.map({ "\(module.section).\($0.name)" }).first(where: { isChanged($0) })
             else { continue }
-            add(key, isIgnored: true, "has no effect: set tracing.spans to \(module.name)")
+            add(key, isIgnored: true, "has no effect: \(reason)")
+        }
+        let hasCertificates = tls != nil || listeningGateways.contains { $0.tls != nil }
+        let dependent: [(key: String, isUsed: Bool, advice: String)] = [
+            ("metrics.hosts", !metricsListen.isEmpty, "set metrics.listen"),
+            ("metrics.allowInsecureTCP", !metricsListen.isEmpty, "set metrics.listen"),
+            ("tls.maximumAge", hasCertificates, "the node has no certificates"),
+            ("tracing.recorderFile", recorderEvents > 0, "raise tracing.recorderEvents"),
+        ]
+        for each in dependent where !each.isUsed && isChanged(each.key) {
+            add(each.key, isIgnored: true, "has no effect: \(each.advice)")
         }
         if storageModule == "memory" {
             add("storage.module", "memory: this node loses its data when it stops")
@@ -246,5 +257,25 @@ extension NodeSettings {
                         + "are not settings; enableServiceLinks: false keeps them out of the pod"))
         }
         return hints
+    }
+
+    /// Returns whether a key has another value than its default. A file from the command `check` sets all keys.
+    private func isChanged(_ key: String) -> Bool {
+        settings.isSet(key) && settings.value(key) != settings.table[key]?.defaultValue
+    }
+
+    /// Returns why the node does not use a module, or how to choose it; nil if it is in use.
+    private func whyUnused(_ module: RaftModule) -> String? {
+        let name = module.name
+        switch module.kind {
+        case .storage: return name == storageModule ? nil : "storage.module is \(storageModule)"
+        case .machine: return name == machineModule ? nil : "machine.module is \(machineModule)"
+        case .transport: return name == transportModule ? nil : "set transport.module to \(name)"
+        case .discovery: return name == discoveryModule ? nil : "set discovery.module to \(name)"
+        case .sink: return traceSinks.contains(name) ? nil : "add \(name) to tracing.sink"
+        case .spanExporter: return spans == .module(name) ? nil : "set tracing.spans to \(name)"
+        // A gateway runs if it has any setting.
+        case .gateway: return nil
+        }
     }
 }

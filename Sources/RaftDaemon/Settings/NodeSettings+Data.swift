@@ -27,4 +27,46 @@ extension NodeSettings {
             throw settings.error(SettingsProblem(owner.clusterName == cluster ? "node.id" : "cluster", "\(error)"))
         }
     }
+
+    /// Returns remarks on the members and addresses in the settings that differ from the cluster's configuration.
+    ///
+    /// Only a node that is listed in vain is a warning. The other differences also remain after a change by `raftctl`.
+    func makeHints(comparedWith membership: Membership) -> [SettingsHint] {
+        var hints: [SettingsHint] = []
+        func add(_ key: String, isIgnored: Bool = false, _ message: String) {
+            hints.append(SettingsHint(key: key, origin: settings.origin(key), isIgnored: isIgnored, message: message))
+        }
+        func nodes(_ ids: [NodeID]) -> String {
+            (ids.count == 1 ? "node " : "nodes ") + ids.map(\.description).joined(separator: ", ")
+        }
+        let strangers = members.filter { membership.slot(of: $0.id) == nil }
+        if let first = strangers.first {
+            add(
+                "members", isIgnored: true,
+                "does not add \(nodes(strangers.map(\.id))) to a cluster that exists: run raftctl member add \(first)"
+                    + (strangers.count == 1 ? "" : " and so on") + ", or shorten the list")
+        }
+        let listed = Set(members.map(\.id))
+        let unlisted = membership.members.map(\.member.id).filter { !listed.contains($0) }
+        if !members.isEmpty, let first = unlisted.first {
+            add(
+                "members",
+                "lacks \(nodes(unlisted)), which the cluster has: extend the list; only raftctl member remove "
+                    + "\(first) would remove a member")
+        }
+        // With discovery, nodes record their addresses themselves.
+        guard discoveryModule == nil else { return hints }
+        for record in membership.members {
+            let node = record.member.id
+            let isAdvertised = node == id && settings.isSet("transport.advertise")
+            let given = isAdvertised ? advertise : members.filter { $0.id == node }.map(\.address)
+            guard let address = given.first, !given.contains(where: { record.addresses.contains($0) }) else { continue }
+            add(
+                isAdvertised ? "transport.advertise" : "members",
+                "\(address) is not used while node \(node) answers at its recorded address, "
+                    + "\(record.addresses.joined(separator: ", ")): to move it now, run raftctl member address "
+                    + "\(node)=\(address)")
+        }
+        return hints
+    }
 }
