@@ -22,6 +22,10 @@ COMMANDS = {
     "archive-exact": ("check-archive.py", "exact=2", dict(BRIEF=1, MACHINES="sql")),
     "archive-corruption": ("check-archive.py", "corruption=3", dict(BRIEF=1, MACHINES="keyvalue")),
     "archive-loss": ("check-archive.py", "loss=1", dict(BRIEF=1, MACHINES="keyvalue")),
+    "operations-ignored": ("check-operations.py", "ignored", {}),
+    "operations-check": ("check-operations.py", "check", {}),
+    "operations-scanner": ("check-operations.py", "scanner", {}),
+    "operations-raftctl": ("check-operations.py", "raftctl", {}),
     "join-steady": ("check-join.py", "steady=8", dict(BRIEF=1, MACHINES="sql")),
     # The last release would have to be built, so this tests only the restarts.
     "upgrade": ("check-upgrade.py", "keyvalue", dict(BRIEF=1, OLD_BINARIES=PROGRAMS)),

@@ -62,6 +62,11 @@ def test_packaging(run, request, part):
 
 # MARK: Operations
 
+@each(table("check-operations.py"), download="restarts")
+def test_operations(run, programs, part):
+    run(FOLDER / "check-operations.py", part, BINARIES=programs)
+
+
 @root
 @quiet
 @each(table("check-health.py", "ROWS"))
