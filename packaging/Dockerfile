@@ -3,6 +3,7 @@
 #   docker build --file packaging/Dockerfile --tag raftd .
 #
 # The image has no settings. Mount them at /etc/raftd/node.yaml, and a volume at /data.
+# Set node.data to a subdirectory, such as /data/raft, because the node writes its mark beside that.
 FROM swift:6.3-noble AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends curl xz-utils make pkg-config libcrypt-dev liblmdb-dev libnghttp2-dev libsqlite3-dev libsystemd-dev
 WORKDIR /source

@@ -1,7 +1,8 @@
 # Node 1 of a cluster of three on one host. Every key and its default: `raftd plugins --keys`.
 # To print the effective settings: `raftd check --config FILE`.
 cluster: demo                          # nodes with another name are rejected
-node: { id: 1, data: /var/lib/raftd/1 }
+# The mark detects lost data. If you move the data to another disk, leave the mark here.
+node: { id: 1, data: /var/lib/raftd/1, mark: /var/lib/raftd/1.mark }
 storage: { module: lmdb }
 transport: { listen: ["unix:/run/raftd/1.sock"] }
 clients: { listen: ["unix:/run/raftd/1.client.sock"] }

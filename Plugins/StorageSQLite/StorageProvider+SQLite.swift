@@ -14,8 +14,7 @@ extension StorageProvider {
     /// - Parameters:
     ///   - directory: The path of the directory.
     ///   - mark: The path of the node's mark, which shows at the next start whether data was lost (rule M10). Put it on
-    ///     a different disk from the data if possible. Its directory must exist. When nil, `DIRECTORY.mark`, or
-    ///     `DIRECTORY/raft.mark` if the directory is the volume of a container.
+    ///     a different disk from the data if possible. Its directory must exist. When nil, `DIRECTORY.mark`.
     ///   - tracer: The tracer for the events of the storage. When nil, the node's tracer.
     ///   - reserve: The bytes that are preallocated for the database, and again for its write-ahead log, so that a full
     ///     disk still has space for votes and purges (rule D4). The storage uses at most a 32nd of the file system, and

@@ -16,9 +16,9 @@ extension StorageProvider {
     ///   - name: The name of this kind of storage, which the directory records: 1 to 64 letters, digits, hyphens and
     ///     underscores. In a daemon, use the name of the module, so that `recover` finds it for other survivors.
     ///   - mark: The path of the mark. Put it on a different disk from the data if possible. Its directory must exist.
-    ///     When nil, `DIRECTORY.mark`, or `DIRECTORY/raft.mark` if the directory is the volume of a container.
+    ///     When nil, `DIRECTORY.mark`.
     ///   - open: Opens the storage when the node starts. May block. The storage must not use the file names `LOCK`,
-    ///     `OWNER`, `STORAGE`, `CRASHES`, `CHECKPOINT` and `raft.mark`, nor names that begin with `snapshot-`.
+    ///     `OWNER`, `STORAGE`, `CRASHES` and `CHECKPOINT`, nor names that begin with `snapshot-`.
     public static func durable(
         in directory: String, named name: String, mark: String? = nil,
         open: @escaping @Sendable (_ directory: String, _ context: StorageContext) throws -> any LogStorage

@@ -24,11 +24,10 @@ private enum PlainUser {
 }
 
 extension RealProcesses {
-    /// Runs nodes as in a container, where only the volume with the data directory is writable and permanent.
+    /// Runs nodes as in a container, where only the volume is writable and permanent.
     @Suite("Real processes in a container", .enabled { try await PlainUser.canMount() })
     struct ContainerTests {
-        @Test(
-            "Without root and with a volume as data directory, the mark is in the volume and found again (M10)", .slow)
+        @Test("The data needs a subdirectory of the volume, beside which the mark is found again (M10)", .slow)
         func volume() async throws {
             let name = "raft-" + String(UInt32.random(in: 0...UInt32.max), radix: 36)
             let directory = FileManager.default.temporaryDirectory.appendingPathComponent(name)
@@ -39,7 +38,7 @@ extension RealProcesses {
             let configuration = directory.appendingPathComponent("node.yaml")
             try """
             cluster: test
-            node: { id: 1, data: /mnt }
+            node: { id: 1, data: /mnt/raft }
             clients: { listen: ["unix:@\(name).client"] }
             members: ["1=unix:@\(name)"]
             bootstrap: true
@@ -49,8 +48,8 @@ extension RealProcesses {
             var options = RaftClientOptions()
             options.timeout = .seconds(1)
             options.connection.allowedUserIDs = [65534]
+            let command = [try programPath("raftd"), "run", "--config", configuration.path]
             for round in 1...2 {
-                let command = [try programPath("raftd"), "run", "--config", configuration.path]
                 let node = try ChildProcess(PlainUser.arguments(volume: volume.path, command), errors: log)
                 defer { node.kill() }
                 let client = RaftClient(endpoints: [try RaftAddress("unix:@\(name).client")], options: options)
@@ -65,6 +64,15 @@ extension RealProcesses {
             }
             #expect(FileManager.default.fileExists(atPath: volume.appendingPathComponent("raft.mark").path))
             #expect(!contents(of: log).contains("raft.mark.missing"))
+
+            // With the whole volume as data directory, there is no place for the mark.
+            try FileManager.default.removeItem(at: volume.appendingPathComponent("raft"))
+            try FileManager.default.removeItem(at: volume.appendingPathComponent("raft.mark"))
+            let arguments = PlainUser.arguments(volume: volume.path, command + ["--set", "node.data=/mnt"])
+            let node = try ChildProcess(arguments, errors: log)
+            defer { node.kill() }
+            #expect(try await node.waitForExit() == 1)
+            #expect(contents(of: log).contains("set node.mark"))
         }
     }
 }

@@ -101,6 +101,7 @@ struct FileMarkStoreTests {
         // A directory can be neither read nor replaced.
         mkdir(path, 0o700)
         #expect(storageError { _ = try FileMarkStore(at: path).read() }?.code == .io)
+        #expect(storageError { _ = try FileMarkStore(at: path).read() }?.message.contains("node.mark") == true)
         #expect(storageError { try FileMarkStore(at: path).write(Self.mark(1)) }?.code == .io)
         rmdir(path)
         // Root could rename a file over these.
@@ -138,35 +139,10 @@ struct FileMarkStoreTests {
         #expect(FileMarkStore.path(beside: directory) == mark)
     }
 
-    @Test("If the data directory is a container's volume, the mark is kept in it, where it lasts (M10)")
-    func volume() throws {
-        let real = try #require(realpath(place.path, nil).map { String(cString: $0) })
-        func path(_ mounts: String...) -> String {
-            FileMarkStore.path(beside: real, mounts: MountTable(mounts.joined(separator: "\n")))
-        }
-        let volume = "40 30 8:1 /volumes/one \(real) rw - ext4 /dev/sda1 rw"
-        #expect(path("30 1 0:30 / / rw - overlay overlay rw", volume) == "\(real)/raft.mark")
-        // The disk of a host, and no mount point.
-        #expect(path("30 1 8:2 / / rw - ext4 /dev/sda2 rw", volume) == "\(real).mark")
-        #expect(path("30 1 0:30 / / rw - overlay overlay rw") == "\(real).mark")
-        // An existing mark is used again.
-        let mark = real + "/raft.mark"
-        try FileMarkStore(at: mark).write(Self.mark(1))
-        #expect(path("30 1 8:2 / / rw - ext4 /dev/sda2 rw", volume) == mark)
-        unlink(mark)
-    }
-
-    @Test("Mount points may have spaces in their paths, and the innermost one counts")
-    func mounts() {
-        let table = MountTable(
-            """
-            21 1 0:20 / / rw,relatime - overlay overlay rw,lowerdir=/a
-            22 21 8:1 / /srv/my\\040data rw,noatime shared:1 master:2 - xfs /dev/sda1 rw
-            nonsense
-            """)
-        #expect(table.isMountPoint("/srv/my data") && !table.isMountPoint("/srv"))
-        #expect(table.type(holding: "/srv/my data/1") == "xfs" && table.type(holding: "/srv/my") == "overlay")
-        #expect(MountTable("").type(holding: "/") == nil && MountTable.current().isMountPoint("/proc"))
+    @Test("Only the error for a read-only file system names the setting of systemd's sandbox")
+    func readOnly() {
+        #expect(StorageError(system: EROFS, "open", path).message.contains("ReadWritePaths="))
+        #expect(!StorageError(system: EACCES, "open", path).message.contains("ReadWritePaths="))
     }
 
     @Test("The mark is beside the real directory if its path ends with a dot (M10)")

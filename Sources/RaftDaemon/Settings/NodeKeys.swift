@@ -28,7 +28,7 @@ extension SettingsTable {
             SettingKey(
                 "node.mark", .path,
                 summary: "The file that detects lost or outdated data, ideally on another disk than the data; if not "
-                    + "set, node.data with .mark, or raft.mark in the volume of a container"),
+                    + "set, node.data with .mark"),
             SettingKey(
                 "node.transferTimeout", .duration(in: .zero...minute), default: "5s",
                 summary: "How long a stopping node waits for the holder of the write lock, and then to hand over its "

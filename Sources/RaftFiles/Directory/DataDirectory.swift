@@ -11,7 +11,6 @@ import RaftPlatform
 /// | `snapshot-…` | bodies of snapshots, see `SnapshotFile` |
 /// | `CRASHES` | the entry that the state machine applies, and the number of crashes at it, see `CrashCounter` |
 /// | `CHECKPOINT` | a state in memory at the last clean shutdown, see `ReplayCheck` |
-/// | `raft.mark` | the node's mark, only in the volume of a container, see `FileMarkStore` |
 /// | `….new` | a file that is being written |
 ///
 /// All other files belong to the storage. Files have mode 0600, the directory 0700.

@@ -98,8 +98,10 @@ package final class OpenFile: Sendable {
 extension StorageError: FileError {
     package init(system code: Int32, _ action: String, _ path: String) {
         let why = String(cString: strerror(code))
+        let advice = code == EROFS ? "; under systemd, the directory must be in ReadWritePaths= of the unit" : ""
         self.init(
-            [ENOSPC, EDQUOT, EFBIG].contains(code) ? .full : .io, "cannot \(action) \(path): \(why) (error \(code))")
+            [ENOSPC, EDQUOT, EFBIG].contains(code) ? .full : .io,
+            "cannot \(action) \(path): \(why) (error \(code))\(advice)")
     }
 
     /// Creates the error for a call that needs a new descriptor. A lack of descriptors passes, as a full disk does.

@@ -2,7 +2,7 @@ package import RaftCore
 import RaftPlatform
 import Synchronization
 
-/// Stores a node's mark in a file. If possible the file is beside the data directory, so that the mark survives when
+/// Stores a node's mark in a file. The file is outside the data directory, so that the mark survives when
 /// the directory is lost (rule M10). It holds the bytes of `NodeMark`, then zeros, and has mode 0600.
 ///
 /// The first mark of a process is written to a temporary file, which then replaces the old one. Later marks overwrite
@@ -26,17 +26,14 @@ package final class FileMarkStore: MarkStore {
         directory = DataDirectory.parent(of: path)
     }
 
-    /// Stores the mark of the node whose data is in `directory`. The path is `DIRECTORY.mark`, or `DIRECTORY/raft.mark`
-    /// if the directory is the volume of a container.
+    /// Stores the mark of the node whose data is in `directory`, as `DIRECTORY.mark`.
     package convenience init(beside directory: String) {
         self.init(at: Self.path(beside: directory))
     }
 
-    /// Returns the path of the mark for a data directory. In a container it is within the volume, because files beside
-    /// the volume cannot be written or are lost with the container.
-    ///
-    /// - Parameter mounts: The mounts of the system.
-    static func path(beside directory: String, mounts: @autoclosure () -> MountTable = .current()) -> String {
+    /// Returns the path of the mark for a data directory. It does not depend on mounts or permissions, so that a
+    /// sandboxed service and an offline command find the same file.
+    static func path(beside directory: String) -> String {
         var path = DataDirectory(directory).path
         let name = path.split(separator: "/").last
         // With a path that ends in `.` or `..`, the mark would end up inside the directory.
@@ -44,27 +41,12 @@ package final class FileMarkStore: MarkStore {
             path = String(cString: resolved)
             free(resolved)
         }
-        let beside = path + ".mark"
-        let within = path + "/raft.mark"
-        // An existing mark stays in use, even if the mounts have changed.
-        if access(within, F_OK) == 0 { return within }
-        if access(beside, F_OK) == 0 { return beside }
-        return isContainerVolume(path, mounts) ? within : beside
-    }
-
-    private static func isContainerVolume(_ path: String, _ mounts: () -> MountTable) -> Bool {
-        guard let resolved = realpath(path, nil) else { return false }
-        defer { free(resolved) }
-        let directory = String(cString: resolved)
-        let table = mounts()
-        guard table.isMountPoint(directory) else { return false }
-        let above = DataDirectory.parent(of: directory)
-        return access(above, W_OK) != 0 || table.type(holding: above) == "overlay"
+        return path + ".mark"
     }
 
     package func read() throws -> NodeMark? {
         guard access(location, F_OK) == 0 || errno != ENOENT else { return nil }
-        let file = try StorageFile(opening: location, O_RDONLY)
+        let file = try openForReading()
         // One more byte than expected reveals a file that is too long.
         var bytes = [UInt8](repeating: 0, count: Self.fileSize + 1)
         var count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
@@ -81,6 +63,19 @@ package final class FileMarkStore: MarkStore {
         }
     }
 
+    private func openForReading() throws(StorageError) -> StorageFile {
+        do {
+            return try StorageFile(opening: location, O_RDONLY)
+        } catch {
+            throw StorageError(error.code, "\(error.message); \(advice)")
+        }
+    }
+
+    private var advice: String {
+        "\(location) is the node's mark, and its directory must exist and be writable: "
+            + "set node.mark to use another path"
+    }
+
     package func write(_ mark: NodeMark) throws { try write(mark, syncs: true) }
 
     package func writeWithoutSync(_ mark: NodeMark) throws { try write(mark, syncs: false) }
@@ -94,10 +89,7 @@ package final class FileMarkStore: MarkStore {
                 try replace(with: bytes)
             }
         } catch let error as StorageError {
-            throw StorageError(
-                error.code == .rejected ? .io : error.code,
-                "\(error.message); \(location) is the node's mark, and its directory must exist and be writable: set "
-                    + "node.mark to use another path")
+            throw StorageError(error.code == .rejected ? .io : error.code, "\(error.message); \(advice)")
         }
     }
 
