@@ -38,10 +38,14 @@ package final class ArchiveFolder: Sendable {
     /// The first index of each file of entries, in ascending order.
     package let files: [LogIndex]
     private let lock: OpenFile?
+    /// The files that were opened ahead, by path.
+    private let openFiles: [String: BackupFile]
 
     /// Opens the folder of a cluster, or a directory with exactly one such folder. It needs no right to write.
+    /// - Parameter opensAhead: Whether to open all files now, so that they stay readable if the process changes its
+    ///   user.
     /// - Throws: `StorageError`: `missing` if there is no archive, `misuse` if there are several, or `io`.
-    package init(_ directory: String) throws(StorageError) {
+    package init(_ directory: String, opensAhead: Bool = false) throws(StorageError) {
         let path = try Self.find(in: DataDirectory(directory))
         // A copy of an archive may lack the file, and is not pruned.
         let lock = try? OpenFile(StorageFile(opening: "\(path)/\(Self.lockName)", O_RDONLY))
@@ -55,6 +59,31 @@ package final class ArchiveFolder: Sendable {
         self.lock = lock
         backups = Kind.backup.indexes(in: names)
         files = Kind.entries.indexes(in: names)
+        openFiles = opensAhead ? Self.openAll(names, in: path) : [:]
+    }
+
+    /// Opens the backups and entries among `names`. A file that fails is tried again, and reported, when it is needed.
+    private static func openAll(_ names: [String], in folder: String) -> [String: BackupFile] {
+        Platform.raiseDescriptorLimit()
+        var opened: [String: BackupFile] = [:]
+        for kind in [Kind.backup, Kind.entries] {
+            for index in kind.indexes(in: names) {
+                let path = "\(folder)/\(kind.name(index))"
+                opened[path] = try? BackupFile(opening: path, O_RDONLY)
+            }
+        }
+        return opened
+    }
+
+    private func file(at path: String) throws(StorageError) -> BackupFile {
+        if let file = openFiles[path] { return file }
+        return try BackupFile(opening: path, O_RDONLY)
+    }
+
+    /// Opens the file of entries that begins at `index`.
+    fileprivate func openEntries(at index: LogIndex) throws(StorageError) -> EntriesFile {
+        let location = path(of: .entries, index)
+        return try EntriesFile(try file(at: location), at: location, of: cluster)
     }
 
     /// Returns the paths of the clusters' folders in a directory.
@@ -110,14 +139,15 @@ package final class ArchiveFolder: Sendable {
     /// Visits the head of each record in order. It reads no entries, and skips what is corrupt.
     func forEachHead(_ body: (EntriesFile.Head) -> Void) {
         for index in files {
-            let file = try? EntriesFile(path(of: .entries, index), of: cluster)
+            let file = try? openEntries(at: index)
             while let head = try? file?.nextHead() { body(head) }
         }
     }
 
     /// Opens a full backup, and checks its header. Its function `verify` checks the rest.
     package func openBackup(at index: LogIndex) throws(StorageError) -> BackupFileReader {
-        let reader = try BackupFileReader(path(of: .backup, index))
+        let location = path(of: .backup, index)
+        let reader = try BackupFileReader(try file(at: location), at: location)
         let snapshot = reader.header.snapshot
         guard snapshot.cluster == cluster, snapshot.last.index == index else {
             throw StorageError(
@@ -210,7 +240,7 @@ package final class ArchiveReader {
         if let record = waiting.take() { return record }
         while let index = files.first {
             do {
-                if file == nil { file = try EntriesFile(folder.path(of: .entries, index), of: folder.cluster) }
+                if file == nil { file = try folder.openEntries(at: index) }
                 if let record = try file?.next() { return record }
                 if let tail = file?.tornTail { tornTails.append(tail) }
                 file = nil

@@ -97,9 +97,9 @@ final class EntriesFile {
     // MARK: Reading
 
     /// - Throws: `StorageError`: `corrupt`, `tooNew` or `io`.
-    init(_ path: String, of cluster: ClusterID) throws(StorageError) {
+    init(_ file: BackupFile, at path: String, of cluster: ClusterID) throws(StorageError) {
         self.path = path
-        file = try BackupFile(opening: path, O_RDONLY)
+        self.file = file
         size = Int(try file.size())
         let header = try file.read(at: 0, count: Self.headerSize)
         let version = header.count >= 8 ? Self.number(in: header, at: 4) : 0

@@ -15,9 +15,14 @@ package final class BackupFileReader: SnapshotReader {
 
     /// Reads the header, and checks that the file has the right length.
     /// - Throws: `StorageError`: `corrupt`, with the position of the corruption; `tooNew`; `io`.
-    package init(_ path: String) throws(StorageError) {
+    package convenience init(_ path: String) throws(StorageError) {
+        try self.init(try BackupFile(opening: path, O_RDONLY), at: path)
+    }
+
+    /// Reads the header of a file that is open already.
+    init(_ file: BackupFile, at path: String) throws(StorageError) {
         self.path = path
-        file = try BackupFile(opening: path, O_RDONLY)
+        self.file = file
         fileBytes = try file.size()
         headerBytes = try BackupHeader.length(
             beginning: try file.read(at: 0, count: BackupHeader.fixedBytes), path)

@@ -2,15 +2,45 @@ import RaftCore
 import RaftFiles
 import RaftPlatform
 
-/// A backup that arrives through a pipe. It is verified before it is used, so it is first spooled to a file.
+/// A backup that can be read only once: from a pipe, or from a file that was opened before the process changed its
+/// user. It is verified before it is used, and importers need a path, so it is first spooled to a file.
 package struct PipedBackup {
-    private let path: String
+    let path: String
+    /// The input, if it was opened ahead.
+    private let opened: OpenFile?
 
     /// Returns nil unless `path` is `-` for standard input, or names a pipe, as a shell's `<(…)` does.
     package init?(_ path: String) {
         var status = stat()
         guard path == "-" || stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO else { return nil }
         self.path = path
+        opened = nil
+    }
+
+    /// Opens a file or a pipe now, or takes standard input for `-`.
+    /// - Throws: `StorageError`, also for an SQLite database that is not complete without the files beside it.
+    package init(opening path: String) throws {
+        try Self.requireNoSQLiteLog(beside: path)
+        self.path = path
+        opened = OpenFile(try Self.input(at: path))
+    }
+
+    private static func requireNoSQLiteLog(beside path: String) throws {
+        guard path != "-", let resolved = realpath(path, nil) else { return }
+        defer { free(resolved) }
+        for suffix in ["-wal", "-journal"] {  // check-words: allow
+            let log = String(cString: resolved) + suffix
+            guard let size = try? File(opening: log).size(), size > 0 else { continue }
+            throw StorageError(
+                .misuse,
+                "\(path) is not complete without \(log): make one file of them with sqlite3 \(path) '.backup COPY', "
+                    + "and restore that")
+        }
+    }
+
+    private static func input(at path: String) throws -> StorageFile {
+        if path == "-" { return try StorageFile(duplicating: STDIN_FILENO, name: "standard input") }
+        return try StorageFile(path: path, flags: O_RDONLY)
     }
 
     private var name: String { path == "-" ? "standard input" : path }
@@ -37,13 +67,16 @@ package struct PipedBackup {
     }
 
     private func copy(to file: File) throws {
-        let input =
-            path == "-"
-            ? try StorageFile(duplicating: STDIN_FILENO, name: name) : try StorageFile(path: path, flags: O_RDONLY)
+        let input: OpenFile
+        if let opened {
+            input = opened
+        } else {
+            input = OpenFile(try Self.input(at: path))
+        }
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 1)
         defer { buffer.deallocate() }
         var size = 0
-        while case let count = try input.read(into: buffer, at: nil), count > 0 {
+        while case let count = try input.descriptor.read(into: buffer, at: nil), count > 0 {
             try file.write(UnsafeRawBufferPointer(rebasing: buffer[..<count]), at: size)
             size += count
         }

@@ -25,6 +25,9 @@ public struct RaftArchive: Sendable {
     /// - Throws: `StorageError`, even if the directory has the folders of several clusters.
     public init(at path: String) throws { folder = try ArchiveFolder(path) }
 
+    /// Opens an archive, and with `opensAhead` all its files, which then stay readable if the process changes its user.
+    package init(at path: String, opensAhead: Bool) throws { folder = try ArchiveFolder(path, opensAhead: opensAhead) }
+
     // MARK: Commands
 
     /// Passes the commands to `body`, in log order.

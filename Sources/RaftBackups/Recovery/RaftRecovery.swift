@@ -147,7 +147,8 @@ public struct RaftRecovery: Sendable {
     }
 
     /// Restores from a file, and returns the details.
-    package func restoreFile(at path: String) throws -> FileRestoration {
+    /// - Parameter original: The path of the file of which this is a copy, if any.
+    package func restoreFile(at path: String, copyOf original: String? = nil) throws -> FileRestoration {
         let ownImporter = machine.stored as? any StateImporter
         let candidates = (ownImporter.map { [$0] } ?? []) + importers
         // A value in a backup may look like a part of another file, so importers are not asked about backups.
@@ -158,7 +159,7 @@ public struct RaftRecovery: Sendable {
         }
         let release = StateMachineRelease(of: machine)
         let source =
-            try RestoreSource(snapshotFile: path, for: release)
+            try RestoreSource(snapshotFile: path, named: original ?? path, for: release)
             ?? RestoreSource(backup: path, of: release.name, isImporter: ownImporter != nil)
         let snapshot = try withEmptyNode {
             try $0.restore(source.snapshot, from: source.body, into: machine, as: .random(addresses))
@@ -190,7 +191,7 @@ public struct RaftRecovery: Sendable {
         recovery.missingBeforeSpooling = missing
         do {
             try withEmptyNode { try $0.requireNoHistory() }
-            return try pipe.withFile(in: directory, recovery.restoreFile)
+            return try pipe.withFile(in: directory) { try recovery.restoreFile(at: $0, copyOf: pipe.path) }
         } catch {
             for path in missing { rmdir(path) }
             throw error

@@ -36,8 +36,9 @@ package struct RestoreSource {
 
     /// Opens a snapshot file of a node whose log is lost. The name of the file has its position and checksum.
     /// Returns nil for a file with another name.
-    init?(snapshotFile path: String, for release: StateMachineRelease) throws {
-        guard let name = path.split(separator: "/").last, let file = SnapshotFile(named: String(name)),
+    /// - Parameter original: The path that has that name: `path`, unless that is a copy.
+    init?(snapshotFile path: String, named original: String, for release: StateMachineRelease) throws {
+        guard let name = original.split(separator: "/").last, let file = SnapshotFile(named: String(name)),
             case .finished(let id) = file
         else { return nil }
         // Only the log knows which version the cluster used (rule C10).

@@ -38,7 +38,7 @@ struct RunCommand: DaemonCommand {
         // These two are handled as soon as the node runs.
         signal(SIGHUP, SIG_IGN)
         signal(SIGUSR1, SIG_IGN)
-        raiseDescriptorLimit()
+        Platform.raiseDescriptorLimit()
         guard isDevelopment else {
             return try await run(try options.sources.load(registry), in: registry, reloading: options.sources)
         }
@@ -91,14 +91,5 @@ struct RunCommand: DaemonCommand {
     private static func printBanner(_ text: String?, _ node: DaemonNode) async {
         guard let text, (try? await node.raft.waitForLeader()) != nil else { return }
         printText(text)
-    }
-
-    /// Raises the limit of open files and connections to the greatest value that needs no special rights.
-    private func raiseDescriptorLimit() {
-        var limit = rlimit()
-        let descriptors = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
-        guard getrlimit(descriptors, &limit) == 0, limit.rlim_cur < limit.rlim_max else { return }
-        limit.rlim_cur = limit.rlim_max
-        _ = setrlimit(descriptors, &limit)
     }
 }

@@ -177,6 +177,14 @@ package enum Platform: OperatingSystem {
         return getrlimit(__rlimit_resource_t(resource.rawValue), &limit) == 0 ? UInt64(limit.rlim_cur) : .max
     }
 
+    package static func raiseDescriptorLimit() {
+        var limit = rlimit()
+        let descriptors = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+        guard getrlimit(descriptors, &limit) == 0, limit.rlim_cur < limit.rlim_max else { return }
+        limit.rlim_cur = limit.rlim_max
+        _ = setrlimit(descriptors, &limit)
+    }
+
     package static func handler(of action: sigaction) -> SignalHandler? { action.__sigaction_handler.sa_sigaction }
 
     package static func setHandler(of action: inout sigaction, to handler: SignalHandler) {

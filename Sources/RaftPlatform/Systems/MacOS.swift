@@ -141,6 +141,14 @@ package enum Platform: OperatingSystem {
     package static var dataLimit: UInt64 { .max }
     package static var addressSpaceLimit: UInt64 { .max }
 
+    package static func raiseDescriptorLimit() {
+        var limit = rlimit()
+        // The hard limit is usually infinite, but macOS rejects a soft one above OPEN_MAX.
+        guard getrlimit(RLIMIT_NOFILE, &limit) == 0, limit.rlim_cur < rlim_t(OPEN_MAX) else { return }
+        limit.rlim_cur = min(limit.rlim_max, rlim_t(OPEN_MAX))
+        _ = setrlimit(RLIMIT_NOFILE, &limit)
+    }
+
     package static func handler(of action: sigaction) -> SignalHandler? { action.__sigaction_u.__sa_sigaction }
 
     package static func setHandler(of action: inout sigaction, to handler: SignalHandler) {

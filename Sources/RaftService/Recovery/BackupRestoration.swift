@@ -137,7 +137,9 @@ package enum BackupRestoration {
         }
         let isDirectory = access(backup + "/", F_OK) == 0
         if isDirectory {
-            let done = try recovery.restore(RaftArchive(at: backup), upTo: target ?? .end) { "--before \($0)" }
+            let archive = try RaftArchive(at: backup, opensAhead: node.switchesUser)
+            try node.switchToOwner()
+            let done = try recovery.restore(archive, upTo: target ?? .end) { "--before \($0)" }
             var restored = report(done.snapshot, from: done.backup)
             restored.notes = done.notes
             restored.reached = RestoreReport.Reached(
@@ -148,8 +150,10 @@ package enum BackupRestoration {
         guard target == nil else {
             throw DaemonError(.usage, "\(backup) is not a directory: --before and --until need that of raftctl archive")
         }
+        let pipe: PipedBackup? = node.switchesUser ? try PipedBackup(opening: backup) : PipedBackup(backup)
+        try node.switchToOwner()
         let done =
-            if let pipe = PipedBackup(backup) { try recovery.restore(pipe, spooledIn: directory) } else {
+            if let pipe { try recovery.restore(pipe, spooledIn: directory) } else {
                 try recovery.restoreFile(at: backup)
             }
         var restored = report(done.snapshot, from: done.source)

@@ -39,12 +39,18 @@ package final class QuorumRecovery {
     ///   - address: The address at which other nodes will reach this node; nil to keep the old one.
     /// - Throws: `DaemonError` or `StorageError`.
     package init(of node: StoppedNode, survivors: [Survivor], address: String? = nil) throws {
+        var node = node
         let directory = try node.directory().path
         guard survivors.contains(where: { $0.id == node.id }) else {
             throw DaemonError(
                 .usage, "name every survivor with --survivor, including this one, node \(node.id)")
         }
         if let address { try Self.check(address) }
+        for survivor in survivors {
+            guard survivor.id != node.id, let path = survivor.directory else { continue }
+            node.readAhead(survivor.id, in: path)
+        }
+        try node.switchToOwner()
         // This finds corruption without changing anything.
         let inspection = try node.inspection()
         recovery = node.recovery

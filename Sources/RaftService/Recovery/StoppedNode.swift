@@ -17,6 +17,8 @@ package struct StoppedNode {
     package var addressAdvice = "pass addresses to RaftRecovery"
     /// Returns the storage of another survivor from a daemon's modules; nil if the daemon has none with this name.
     package var storageOfSurvivor: ((_ module: String, NodeID, _ directory: String) throws -> StorageProvider?)?
+    /// The data of other survivors that was read before the process changed its user.
+    private var survivorReports: [NodeID: Result<InspectionReport, any Error>] = [:]
 
     package init(_ recovery: RaftRecovery) {
         self.recovery = recovery
@@ -35,6 +37,31 @@ package struct StoppedNode {
         return directory
     }
 
+    /// The user as whom a command must work on the data; nil for the one that it has.
+    private var user: DirectoryUser? {
+        recovery.storage.directory.flatMap { DirectoryUser(of: DataDirectory($0.path)) }
+    }
+
+    /// Whether `switchToOwner` changes the user of the process, who may then be unable to open the command's input.
+    var switchesUser: Bool { user != nil }
+
+    /// Continues as the owner of the data directory if the process runs as root, so that the service can open the files
+    /// that the command creates. Call it after opening the input, and before opening the data.
+    func switchToOwner() throws {
+        guard let directory = recovery.storage.directory else { return }
+        try user?.switchProcess(toWorkIn: DataDirectory(directory.path))
+    }
+
+    /// Reads the data of another survivor now, if it may be unreadable after `switchToOwner`.
+    mutating func readAhead(_ survivor: NodeID, in path: String) {
+        guard let user else { return }
+        // Other storages than LMDB are opened, and may create files, which their owner should do.
+        let directory = DataDirectory(path)
+        if DirectoryUser(of: directory) == user, (try? directory.storageName()) != "lmdb" { return }
+        let report = Result<InspectionReport, any Error> { try inspection(of: survivor, in: path) }
+        survivorReports[survivor] = report
+    }
+
     /// Reads and verifies the node's data.
     /// - Throws: `StorageError` or `DaemonError` if the data is in use or of another storage, or if there is none.
     package func inspection() throws -> InspectionReport {
@@ -47,6 +74,7 @@ package struct StoppedNode {
 
     /// Reads and verifies the data of another survivor, with the storage that its directory names.
     func inspection(of survivor: NodeID, in path: String) throws -> InspectionReport {
+        if let report = survivorReports[survivor] { return try report.get() }
         let own = try directory()
         let name = try DataDirectory(path).storageName() ?? own.storageName
         if name == "lmdb" { return try .lmdb(path) }

@@ -75,10 +75,13 @@ package struct ReplayCommand<Node: NodeArguments>: RecoveryCommand {
     package init() {}
 
     package func perform() throws {
-        var recovery = try arguments.node().recovery
+        let node = try arguments.node()
+        let input = try RaftArchive(at: archive, opensAhead: node.switchesUser)
+        try node.switchToOwner()
+        var recovery = node.recovery
         // A replay makes no cluster, so the addresses need not be valid.
         recovery.addresses = []
-        try recovery.replay(RaftArchive(at: archive)) {
+        try recovery.replay(input) {
             printText($0.onOneLine + "\n")
         }
     }

@@ -25,6 +25,7 @@ package struct InspectOptions: ParsableArguments {
     /// Prints the report on a node.
     /// - Throws: `ExitCode` if its data is corrupt.
     package func inspect(_ node: StoppedNode) throws {
+        try node.switchToOwner()
         if applied { return printText("\(try appliedIndex(of: node))\n") }
         var result = try node.inspection()
         if state, let reason = try corruptionOfState(of: node, snapshot: result.log?.snapshot) {
