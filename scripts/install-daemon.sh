@@ -35,6 +35,13 @@ render example.yaml "share/doc/$daemon/example.yaml"
 render prometheus/raftd.rules.yaml "share/doc/$daemon/$daemon.rules.yaml"
 # Another daemon need not have the gateway that the example mentions.
 [ "$daemon" = raftd ] || sed -i '/^# .*etcd[:,]/d' "$root/share/doc/$daemon/example.yaml"
+# The settings of three nodes on one host. They differ only in the node's number, which may also be in the daemon's name.
+# Minimal systems leave out share/doc.
+mkdir -p "$root/share/$daemon/examples"
+for id in 1 2 3; do
+    sed -E "s/^# Node 1 /# Node $id /; s/:(2379|808)1/:\1$id/; /^(node|transport|clients):/s/([ /])1([,. ])/\1$id\2/g" \
+        "$root/share/doc/$daemon/example.yaml" >"$root/share/$daemon/examples/$id.yaml"
+done
 
 share=$root/share
 pages=$(mktemp -d)

@@ -48,12 +48,9 @@ dependencies() {
 depends=$(for program in "$daemon" raftctl; do dependencies "$root/usr/bin/$program"; done | sort -V |
     awk '{ line[$1] = $0 } END { for (name in line) print line[name] }' | sort | paste -s -d , | sed 's/,/, /g')
 
-# The settings of three nodes of a cluster. They only differ in the node's number, which may also be in the daemon's name.
-mkdir -p "$root/etc/$daemon"
-for id in 1 2 3; do
-    sed -E "s/^# Node 1 /# Node $id /; s/:23791/:2379$id/; /^(node|transport|clients):/s/([ /])1([,. ])/\1$id\2/g" \
-        "$doc/example.yaml" >"$root/etc/$daemon/$id.yaml"
-done
+# The package has no settings, because dpkg would ask about changed ones during an upgrade.
+mkdir -p "$root/etc/$daemon" "$root/etc/needrestart/conf.d"
+sed "s/raftd/$daemon/g" packaging/needrestart.conf >"$root/etc/needrestart/conf.d/$daemon.conf"
 install -m 644 NOTICE "$doc/NOTICE"
 {
     echo "Made with swift-raft, which is licensed under the Apache License, Version 2.0, or the MIT license, at your choice."
@@ -84,8 +81,8 @@ Description: replicated state machine by the Raft consensus algorithm
  or disks. The state survives the loss of a minority of them. raftctl is the
  command line client and administers a cluster.$([ "$daemon" != raftd ] || echo " raftd also speaks etcd's API.")
  .
- The files in /etc/$daemon are the settings of a cluster of three nodes on this
- host. To start the nodes, and to form the cluster once:
+ To start a cluster of three nodes on this host, and to form it once:
+  cp /usr/share/$daemon/examples/*.yaml /etc/$daemon
   systemctl start $daemon.target
   raftctl --endpoint unix:/run/$daemon/1.client.sock bootstrap
 CONTROL

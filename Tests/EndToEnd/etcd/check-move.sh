@@ -117,7 +117,7 @@ ExecStart=etcd --name etcd-$n --data-dir /var/lib/etcd $* \
 [Install]
 WantedBy=multi-user.target
 END
-        ssh $host "rm -rf /var/lib/etcd && mkdir -p $pki /etc/raftd && touch /etc/raftd/$n.yaml"
+        ssh $host "rm -rf /var/lib/etcd && mkdir -p $pki /etc/raftd"
         scp pki/etcd/* $host:$pki
         scp etcd.service $host:/etc/systemd/system
         scp $(realpath $(type -P etcd etcdutl)) $host:/usr/bin

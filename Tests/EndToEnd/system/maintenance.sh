@@ -56,7 +56,7 @@ PREFIX=/usr UNIT_TYPE=notify /opt/source/scripts/install-daemon.sh /opt/programs
 systemd-sysusers raftd.conf 2>/dev/null && systemd-tmpfiles --create raftd.conf && mkdir /etc/raftd || exit 1
 for id in 1 2 3; do
     # As in a cluster across hosts, a client of one node does not reach the others.
-    sed -E "/^(node|transport|clients):/s/([ /])1([,. ])/\1$id\2/g" /usr/share/doc/raftd/example.yaml >/etc/raftd/$id.yaml
+    cp /usr/share/raftd/examples/$id.yaml /etc/raftd
     echo "clients.advertise: ['tcp:10.0.0.$id:7200', 'unix:/run/raftd/elsewhere.sock']" >>/etc/raftd/$id.yaml
 done
 # The archiver leaves 1 GiB free, so 4 MiB fill this file system.

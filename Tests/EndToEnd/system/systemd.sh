@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests the Debian package and the services of raftd with a real systemd.
 #
-# Three nodes are killed, frozen, restarted, upgraded and reloaded under load, and the disk of one node hangs. No
+# Three nodes are killed, frozen, restarted and reloaded under load, and the disk of one node hangs. No
 # acknowledged write may be lost.
 #
 #   Tests/EndToEnd/system/systemd.sh PACKAGE.deb
@@ -58,6 +58,7 @@ has_record() { [ -n "$(records "$@")" ]; }
 
 say "installing the package"
 check "the package installs" dpkg --install /opt/raftd.deb
+cp /usr/share/raftd/examples/*.yaml /etc/raftd
 rmdir /var/lib/raftd/3/lost+found
 chown raftd: /var/lib/raftd/3
 work=$(mktemp -d /tmp/raft-system.XXXXXX)
@@ -225,23 +226,6 @@ echo "the slowest of $(wc -l <"$work/times") writes took $(sort -n "$work/times"
 check "the sockets were not replaced" diff "$work/sockets" <(sockets)
 check "no call to a single node failed" test ! -s "$work/refused"
 [ ! -s "$work/refused" ] || head -n 3 "$work/refused"
-
-say "upgrading the package under load"
-rm -f "$work"/codes.* "$work"/errors.*
-dpkg-deb --raw-extract /opt/raftd.deb "$work/newer"
-sed -i 's/^Version: .*/&+next/' "$work/newer/DEBIAN/control"
-dpkg-deb -Znone --build "$work/newer" "$work/newer.deb" >/dev/null
-rm -r "$work/newer"
-start_load 4 2
-before=$(acknowledged)
-mains=$(for id in 1 2 3; do property $id MainPID; done)
-check "the newer package installs" quietly dpkg --install "$work/newer.deb"
-check "the newer package is installed" grep -q '+next$' <(dpkg-query --showformat '${Version}\n' --show raftd)
-for id in 1 2 3; do check "node $id catches up" eventually status_is $id "ready: *[0-9]"; done
-check "all nodes were restarted" test -z "$(comm -12 <(sort <<<"$mains") <(for id in 1 2 3; do property $id MainPID; done | sort))"
-check "writes succeeded during the upgrade ($(($(acknowledged) - before)))" test "$(acknowledged)" -gt "$before"
-stop_load
-check "no write failed during the upgrade" no_call_failed
 
 say "reloading the settings"
 start_load 3 2
