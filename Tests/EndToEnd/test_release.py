@@ -176,7 +176,7 @@ def test_system_mixed(run, system, packaged, part):
 
 
 @root
-@each(["systemd.sh", "across-hosts.sh"])
+@each(["systemd.sh", "ordinary-host.sh", "across-hosts.sh"])
 def test_system_package(run, system, packaged, part):
     run(system / part, max(ROOT.glob(".build/raftd_*.deb"), key=lambda file: file.stat().st_mtime))
 
