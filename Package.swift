@@ -140,7 +140,8 @@ let sources: [Target] = [
         in: "Plugins/SQLite/Hrana"),
     plugin(
         "RaftTracingOTLP",
-        ["RaftMembership", "RaftTracing", "RaftDaemon", nioCore, nioPosix, nioHTTP1, deque] + tls, in: "Plugins/OTLP"),
+        ["RaftMembership", "RaftTracing", "RaftDaemon", nioCore, nioPosix, nioHTTP1, deque, tracing] + tls,
+        in: "Plugins/OTLP"),
     plugin("RaftStorageSQLite", core + ["RaftCoding", "RaftFiles", sqlite], in: "Plugins/StorageSQLite"),
 ]
 

@@ -2,7 +2,7 @@ import FoundationEssentials
 public import RaftDaemon
 
 extension RaftModule {
-    /// The span exporter `otlp`, which sends spans to an OpenTelemetry Collector by OTLP/HTTP, as JSON.
+    /// The span exporter `otlp`, which sends spans to an OpenTelemetry Collector by OTLP/HTTP, as Protobuf.
     ///
     /// `tracing.spans: otlp` chooses it. Where its settings say nothing, OpenTelemetry's environment variables apply.
     /// An `https` endpoint needs the trait `TLS`.

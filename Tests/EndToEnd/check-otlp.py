@@ -5,6 +5,7 @@ usage: check-otlp.py [PART...]    by default, all parts
 
   trace     with the guide's settings, one put through a follower is one connected trace from three nodes
   tls       with the guide's variables: mutual TLS and a token, which no output shows; a flush at shutdown; other protocols
+  partial   a partial success is logged and counted
   outage    spans arrive after a collector has returned, and not before its Retry-After
   dead      a collector that refuses connections delays neither writes nor a shutdown, and the drops are counted
   hung      nor does one that accepts connections and never reads
@@ -12,14 +13,14 @@ usage: check-otlp.py [PART...]    by default, all parts
 BINARIES is the directory of raftd and raftctl, with the traits TLS and Etcd. opentelemetry-proto is installed from PyPI into
 CLIENTS, by default .build/otlp-receiver.
 """
-import base64, collections, contextlib, http.client, http.server, json, os, pathlib, re, socket, ssl, statistics, subprocess, sys, time
+import collections, contextlib, http.client, http.server, os, pathlib, re, socket, ssl, statistics, subprocess, sys, time
 
 sys.dont_write_bytecode = True
 from lib.checks import check
 from lib.client import Connection, get, put
 from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, split, wait_until
 
-REQUIREMENT = "opentelemetry-proto==1.45.2"
+REQUIREMENT = "opentelemetry-proto==1.45.2 googleapis-common-protos==1.76.0"
 VENV = pathlib.Path(os.environ.get("CLIENTS") or ROOT / ".build/otlp-receiver").resolve() / "venv"
 GUIDE = (ROOT / "Plugins/OTLP/Documentation.docc/OpenTelemetry.md").read_text()
 ADDRESSES = free_addresses(24300)
@@ -34,7 +35,7 @@ def install():
     if subprocess.run([sys.executable, "-c", "import ensurepip"], capture_output=True).returncode:
         subprocess.run([ROOT / "scripts/install-packages.sh", "python3-venv"], check=True)
     subprocess.run([sys.executable, "-m", "venv", "--clear", VENV], check=True)
-    subprocess.run([VENV / "bin/python", "-m", "pip", "--quiet", "--disable-pip-version-check", "install", REQUIREMENT], check=True)
+    subprocess.run([VENV / "bin/python", "-m", "pip", "--quiet", "--disable-pip-version-check", "install", *REQUIREMENT.split()], check=True)
     installed.write_text(REQUIREMENT)
 
 
@@ -42,7 +43,7 @@ if pathlib.Path(sys.prefix) != VENV:
     install()
     os.execv(VENV / "bin/python", [VENV / "bin/python", *sys.argv])
 
-from google.protobuf import json_format
+from google.rpc.status_pb2 import Status
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest, ExportTraceServiceResponse
 
 # The nodes must get only the variables that a part gives them.
@@ -60,14 +61,21 @@ def block(beginning):
 Span = collections.namedtuple("Span", "resource span")
 
 
-def with_base64_ids(value):
-    """OTLP's JSON has ids in hexadecimal, where Protobuf's parser expects base64."""
-    for key, size in [("traceId", 16), ("spanId", 8), ("parentSpanId", 8)]:
-        if key in value:
-            if len(identifier := bytes.fromhex(value[key])) != size or not any(identifier):
-                raise ValueError(f"{key} is {value[key]}")
-            value[key] = base64.b64encode(identifier).decode()
-    return value
+def parse(body):
+    """Returns a request, if OpenTelemetry's definitions know all its fields, and encode it to the same bytes."""
+    request = ExportTraceServiceRequest.FromString(body)
+    # A field with a wrong type counts as unknown.
+    request.DiscardUnknownFields()
+    assert request.SerializeToString() == body, request
+    return request
+
+
+def validate(span):
+    ids = [(each.trace_id, 16) for each in [span, *span.links]] + [(each.span_id, 8) for each in [span, *span.links]]
+    assert all(len(identifier) == size and any(identifier) for identifier, size in ids), span
+    assert len(span.parent_span_id) in (0, 8) and span.flags == 1, span
+    assert span.name and span.kind and 0 < span.start_time_unix_nano <= span.end_time_unix_nano, span
+    assert all(attribute.key and attribute.value.WhichOneof("value") for attribute in span.attributes), span
 
 
 class Receiver(http.server.ThreadingHTTPServer):
@@ -78,7 +86,7 @@ class Receiver(http.server.ThreadingHTTPServer):
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.spans, self.errors = [], []
-        # Returns the status, headers and JSON with which to reject a request, or None.
+        # Returns the status, headers and message with which to reject a request, or None.
         self.reject = lambda headers, resource: None
 
     def __enter__(self):
@@ -103,21 +111,22 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        assert (self.path, self.headers["Content-Type"]) == ("/v1/traces", "application/json"), self.path
-        request = json_format.ParseDict(json.loads(body, object_hook=with_base64_ids), ExportTraceServiceRequest())
-        [group] = request.resource_spans
+        assert (self.path, self.headers["Content-Type"]) == ("/v1/traces", "application/x-protobuf"), self.path
+        [group] = parse(body).resource_spans
         resource = {attribute.key: attribute.value.string_value for attribute in group.resource.attributes}
         spans = [span for scope in group.scope_spans for span in scope.spans]
-        assert spans and all(span.name and span.kind and 0 < span.start_time_unix_nano <= span.end_time_unix_nano for span in spans)
+        assert spans
+        for span in spans:
+            validate(span)
         if not (answer := self.server.reject(self.headers, resource)):
             self.server.spans += [Span(resource, span) for span in spans]
-            answer = 200, {}, json_format.MessageToJson(ExportTraceServiceResponse())
-        status, headers, text = answer
+            answer = 200, {}, ExportTraceServiceResponse()
+        status, headers, message = answer
         self.send_response(status)
-        for name, value in {"Content-Type": "application/json", "Content-Length": len(text), **headers}.items():
+        for name, value in {"Content-Type": "application/x-protobuf", "Content-Length": message.ByteSize(), **headers}.items():
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(text.encode())
+        self.wfile.write(message.SerializeToString())
 
     def log_message(self, *_):
         pass
@@ -241,12 +250,12 @@ def tls():
                                   env={**os.environ, **cluster.variables, **more}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
         ran = run_check(OTEL_EXPORTER_OTLP_PROTOCOL="grpc")
-        check("gRPC is rejected in one line", ran.returncode == 64 and ran.stdout.count("\n") == 1 and "http/json" in ran.stdout, ran)
+        check("gRPC is rejected in one line", ran.returncode == 64 and ran.stdout.count("\n") == 1 and "http/protobuf" in ran.stdout, ran)
         ran = run_check()
         check("raftd check accepts the variables, and prints no token", ran.returncode == 0 and "s3cr3t" not in ran.stdout, ran)
 
         with Receiver(address, context) as receiver:
-            receiver.reject = lambda headers, _: (401, {}, json.dumps({"message": f"{headers['Authorization']} has expired"}))
+            receiver.reject = lambda headers, _: (401, {}, Status(code=16, message=f"{headers['Authorization']} has expired"))
             cluster.start(1)
             cluster.traced_put(cluster.with_role("leader"))
             wait_until("rejected spans are counted", lambda: cluster.metric(1, "raft_spans_dropped_total"))
@@ -258,7 +267,7 @@ def tls():
             cluster.stop(1)
 
             # Now only a flush can send the spans.
-            receiver.reject = lambda headers, _: headers["Authorization"] != "Bearer s3cr3t" and (401, {}, "{}")
+            receiver.reject = lambda headers, _: headers["Authorization"] != "Bearer s3cr3t" and (401, {}, Status())
             cluster.variables.update(OTEL_BSP_SCHEDULE_DELAY="60000", RAFTD_TRACING_OTLP_FLUSH_TIMEOUT="10s")
             cluster.start(1)
             identifier, _ = cluster.traced_put(cluster.with_role("leader"))
@@ -270,6 +279,19 @@ def tls():
                   (resource["service.name"], resource["deployment.environment.name"]) == ("orders", "staging"), resource)
 
 
+def partial():
+    address = next(ADDRESSES)
+    with Receiver(address) as receiver:
+        answers = iter([(200, {}, ExportTraceServiceResponse(partial_success={"rejected_spans": 1, "error_message": "too old"}))])
+        receiver.reject = lambda *_: next(answers, None)
+        with Traced(f"tracing.spans: otlp\ntracing.otlp.endpoint: http://{address}", nodes=[1]) as cluster:
+            cluster.with_role("leader")
+            wait_until("the log has the collector's reason", lambda: re.search(r"rejected 1 of \d+ spans: too old", cluster.log(1)))
+            identifier, _ = cluster.traced_put(1)
+            wait_until("later spans arrive", lambda: receiver.trace(identifier))
+            check("only the rejected span counts as dropped", cluster.metric(1, "raft_spans_dropped_total") == 1)
+
+
 def outage():
     address = next(ADDRESSES)
     with Traced(f"tracing.spans: otlp\ntracing.otlp.endpoint: http://{address}", nodes=[1]) as cluster:
@@ -279,7 +301,7 @@ def outage():
 
         def throttle(*_):
             times.append(time.monotonic())
-            return len(times) == 1 and (429, {"Retry-After": "8"}, "{}")
+            return len(times) == 1 and (429, {"Retry-After": "8"}, Status())
 
         receiver = Receiver(address)
         receiver.reject = throttle
@@ -325,7 +347,7 @@ def hung():
         failing(address, flush_seconds=FLUSH_SECONDS)
 
 
-PARTS = {part.__name__: part for part in [trace, tls, outage, dead, hung]}
+PARTS = {part.__name__: part for part in [trace, tls, partial, outage, dead, hung]}
 if unknown := set(sys.argv[1:]) - set(PARTS):
     sys.exit(f"unknown part {', '.join(sorted(unknown))}; accepted: {', '.join(PARTS)}")
 for name in sys.argv[1:] or PARTS:

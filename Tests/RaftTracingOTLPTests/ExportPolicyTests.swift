@@ -8,9 +8,9 @@ import Testing
 
 @Suite("The queue, the backoff, the warnings and the meaning of responses")
 struct ExportPolicyTests {
-    private func outcome(_ status: Int, _ body: String = "", headers: HTTPHeaders = [:]) -> ExportOutcome {
+    private func outcome(_ status: Int, _ body: [UInt8] = [], headers: HTTPHeaders = [:]) -> ExportOutcome {
         let head = HTTPResponseHead(version: .http1_1, status: .init(statusCode: status), headers: headers)
-        return CollectorResponse(head: head, body: Array(body.utf8))
+        return CollectorResponse(head: head, body: body)
             .outcome(spans: 5, secrets: ["Authorization": "Bearer s3cr3t"], now: Date(timeIntervalSince1970: 0))
     }
 
@@ -18,19 +18,19 @@ struct ExportPolicyTests {
     func statuses() {
         let retried = (200..<600).filter { if case .retryable = outcome($0) { true } else { false } }
         #expect(retried == [429, 502, 503, 504])
-        #expect(outcome(500, "<html>") == .rejected(spans: 5, reason: "HTTP status 500"))
+        #expect(outcome(500, Array("<html>".utf8)) == .rejected(spans: 5, reason: "HTTP status 500"))
         #expect(outcome(307) == .rejected(spans: 5, reason: "HTTP status 307"))
     }
 
-    @Test("A success needs no body", arguments: ["", "{}", #"{"partialSuccess":{}}"#, "OK"])
-    func success(body: String) { #expect(outcome(200, body) == .accepted) }
+    @Test("A success needs no body", arguments: ["", "\n\0", "{}", "OK"])
+    func success(body: String) { #expect(outcome(200, Array(body.utf8)) == .accepted) }
 
     @Test(
         "A partial success loses the spans that it counts, but never more than were sent",
-        arguments: [(#""2""#, 2), ("2", 2), ("0", 0), (#""-1""#, 0), (#""9223372036854775807""#, 5)])
-    func partialSuccess(count: String, lost: Int) {
+        arguments: [(2, 2), (0, 0), (-1, 0), (Int64.max, 5)] as [(Int64, Int)])
+    func partialSuccess(count: Int64, lost: Int) {
         #expect(
-            outcome(200, #"{"partialSuccess":{"rejectedSpans":\#(count),"errorMessage":"too old"}}"#)
+            outcome(200, partialSuccessBody(rejected: count, message: "too old"))
                 == .rejected(spans: lost, reason: "the collector rejected \(lost) of 5 spans: too old"))
     }
 
@@ -49,7 +49,7 @@ struct ExportPolicyTests {
     @Test("A message of the collector loses the secrets that it quotes")
     func redaction() {
         #expect(
-            outcome(401, #"{"code":16,"message":"token s3cr3t has expired"}"#)
+            outcome(401, statusBody("token s3cr3t has expired"))
                 == .rejected(spans: 5, reason: "HTTP status 401: token *** has expired"))
     }
 

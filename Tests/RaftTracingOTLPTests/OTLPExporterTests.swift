@@ -47,9 +47,10 @@ struct OTLPExporterTests {
         let request = try #require(collector.requests.first)
         #expect("\(request.head.method) \(request.head.uri)" == "POST /v1/traces")
         #expect(request.head.headers["host"] == ["127.0.0.1:\(collector.port)"])
-        #expect(request.head.headers["content-type"] == ["application/json"])
+        #expect(request.head.headers["content-type"] == ["application/x-protobuf"])
         #expect(request.head.headers["api-key"] == ["a b"])
-        #expect(request.body.contains(#"{"key":"service.instance.id","value":{"stringValue":"7"}}"#))
+        let resource = ProtobufMessage(request.body[...])?.messages(1).first?.messages(1).first
+        #expect(resource?.messages(1).first?.string(1) == "service.instance.id")
     }
 
     @Test("A batch that does not fill is sent after its delay")
@@ -90,8 +91,8 @@ struct OTLPExporterTests {
     @Test(
         "Rejected spans are counted and not retried, and later ones are sent",
         arguments: [
-            (.status(400), 2), (.status(200, body: #"{"partialSuccess":{"rejectedSpans":"1"}}"#), 1),
-            (.status(500, body: String(repeating: "x", count: 1 << 20)), 2),
+            (.status(400), 2), (.status(200, body: partialSuccessBody(rejected: 1)), 1),
+            (.status(500, body: [UInt8](repeating: 0x78, count: 1 << 20)), 2),
         ] as [(ScriptedCollector.Reply, Int)])
     func rejection(reply: ScriptedCollector.Reply, dropped: Int) async throws {
         let collector = try await ScriptedCollector([reply])
@@ -174,7 +175,7 @@ struct OTLPExporterTests {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/headers"
         try Data("Authorization: Bearer first\n".utf8).write(to: URL(filePath: path))
-        let collector = try await ScriptedCollector([.status(401, body: #"{"message":"first has expired"}"#)])
+        let collector = try await ScriptedCollector([.status(401, body: statusBody("first has expired"))])
         let exporter = try makeExporter(for: collector) {
             $0.headers = .file(GivenOption(text: path, setting: "headersFile"))
         }

@@ -40,9 +40,9 @@ struct OTLPSettingsTests {
 
     @Test("A setting overrides the variable for traces, and that one the variable for all signals")
     func priority() throws {
-        var environment = [
+        let environment = [
             Self.prefix + "ENDPOINT": "http://all", Self.prefix + "TIMEOUT": "1000", Self.prefix + "HEADERS": "a=1",
-            Self.prefix + "PROTOCOL": "grpc", Self.prefix + "TRACES_PROTOCOL": "HTTP/JSON",
+            Self.prefix + "PROTOCOL": "grpc", Self.prefix + "TRACES_PROTOCOL": "HTTP/Protobuf",
             Self.prefix + "TRACES_ENDPOINT": "http://traces", Self.prefix + "TRACES_TIMEOUT": "2000",
             Self.prefix + "TRACES_HEADERS": "b=2",
         ]
@@ -51,9 +51,7 @@ struct OTLPSettingsTests {
         #expect(fromVariables.timeout == .seconds(2))
         #expect(try fromVariables.headers.load() == ["b": "2"])
 
-        environment[Self.prefix + "TRACES_PROTOCOL"] = "grpc"
-        let fromSettings = try makeOptions(
-            "endpoint: 'http://set', timeout: 3s, protocol: http/json", environment: environment)
+        let fromSettings = try makeOptions("endpoint: 'http://set', timeout: 3s", environment: environment)
         #expect(fromSettings.endpoint.description == "http://set/v1/traces")
         #expect(fromSettings.timeout == .seconds(3))
     }
@@ -96,8 +94,8 @@ struct OTLPSettingsTests {
     @Test(
         "A wrong variable is named, and a secret in it is not quoted",
         arguments: [
-            ("PROTOCOL", "grpc", "is “grpc”, but only http/json is supported"),
-            ("TRACES_PROTOCOL", "http/protobuf", "is “http/protobuf”, but only http/json is supported"),
+            ("PROTOCOL", "grpc", "is “grpc”, but only http/protobuf is supported"),
+            ("TRACES_PROTOCOL", "http/json", "is “http/json”, but only http/protobuf is supported"),
             ("TIMEOUT", "10s", "is “10s”; accepted: a whole number"), ("TIMEOUT", "-1", "is “-1”"),
             ("ENDPOINT", "collector:4318", "is not a URL"), ("ENDPOINT", "http://a:65536", "is not a URL"),
             ("ENDPOINT", "http://", "is not a URL"), ("ENDPOINT", "http://a/b c", "is not a URL"),
@@ -119,7 +117,6 @@ struct OTLPSettingsTests {
         "A wrong setting is reported with its place",
         arguments: [
             ("endpoint: localhost", "node.yaml:5:27: tracing.otlp.endpoint: is not a URL"),
-            ("protocol: grpc", "node.yaml:5:27: tracing.otlp.protocol: “grpc” is not a valid choice"),
             ("authorities: /a", "node.yaml:5:30: tracing.otlp.authorities: is set, but http://localhost:4318/"),
             ("headersFile: /none", "node.yaml:5:30: tracing.otlp.headersFile: names /none, which is not a readable"),
         ])

@@ -3,10 +3,12 @@ import NIOHTTP1
 import NIOPosix
 import Synchronization
 
+@testable import RaftTracingOTLP
+
 /// An HTTP server on loopback that records requests, and answers them from a script, and after its end with 200.
 final class ScriptedCollector: Sendable {
     enum Reply: Sendable {
-        case status(Int, headers: HTTPHeaders = [:], body: String = "")
+        case status(Int, headers: HTTPHeaders = [:], body: [UInt8] = [])
         /// Never answers.
         case hang
         case disconnect
@@ -16,12 +18,15 @@ final class ScriptedCollector: Sendable {
 
     struct Request: Sendable {
         var head: HTTPRequestHead
-        var body = ""
+        var body: [UInt8] = []
         /// The client's end of the connection.
         var peer: SocketAddress?
 
         /// The names of the spans in the body.
-        var spans: [String] { body.matches(of: /"flags":1,"name":"([^"]*)"/).map { String($0.output.1) } }
+        var spans: [String] {
+            let scopeSpans = ProtobufMessage(body[...])?.messages(1).first?.messages(2).first
+            return scopeSpans?.messages(2).map { $0.string(5) } ?? []
+        }
     }
 
     private final class Record: Sendable {
@@ -64,7 +69,7 @@ final class ScriptedCollector: Sendable {
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             switch Self.unwrapInboundIn(data) {
             case .head(let head): request = Request(head: head, peer: context.remoteAddress)
-            case .body(let bytes): request?.body += String(buffer: bytes)
+            case .body(let bytes): request?.body += bytes.readableBytesView
             case .end:
                 guard let request else { return }
                 record.requests.withLock { $0.append(request) }
@@ -76,8 +81,8 @@ final class ScriptedCollector: Sendable {
             switch reply {
             case .status(let code, let headers, let body):
                 let lines = headers.map { "\($0.name): \($0.value)\r\n" }.joined()
-                let text = "HTTP/1.1 \(code) X\r\n\(lines)Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
-                channel.writeAndFlush(ByteBuffer(string: text), promise: nil)
+                let text = "HTTP/1.1 \(code) X\r\n\(lines)Content-Length: \(body.count)\r\n\r\n"
+                channel.writeAndFlush(ByteBuffer(bytes: Array(text.utf8) + body), promise: nil)
             case .hang: break
             case .disconnect: channel.close(promise: nil)
             case .garbage: channel.writeAndFlush(ByteBuffer(bytes: [0, 0, 6, 4, 0, 0, 0, 0, 0]), promise: nil)

@@ -50,3 +50,21 @@ func makeSpan(_ name: String, fields: [TraceField] = []) throws -> FinishedSpan 
     let context = try #require(TraceContext(traceHigh: 1, traceLow: 2, span: 3, isSampled: true))
     return FinishedSpan(name: name, kind: .internal, context: context, parent: nil, start: 1, end: 2, fields: fields)
 }
+
+/// Returns an `ExportTraceServiceResponse` with a partial success.
+func partialSuccessBody(rejected: Int64, message: String = "") -> [UInt8] {
+    var response = ProtobufWriter()
+    response.write(1) { partialSuccess in
+        partialSuccess.write(1, integer: rejected)
+        partialSuccess.write(2, string: message)
+    }
+    return response.bytes
+}
+
+/// Returns a `google.rpc.Status` with the code `UNAUTHENTICATED`.
+func statusBody(_ message: String) -> [UInt8] {
+    var status = ProtobufWriter()
+    status.write(1, integer: 16)
+    status.write(2, string: message)
+    return status.bytes
+}

@@ -92,7 +92,8 @@ final class BatchSender: @unchecked Sendable {
         }
         let connection = connection.flatMap { $0.isClosed ? nil : $0 } ?? CollectorConnection(options, on: loop)
         self.connection = connection
-        connection.post(OTLPText.line(spans, resource: options.resource), headers: headers) { [count = spans.count] in
+        let body = ExportRequest.encode(spans, resource: options.resource)
+        connection.post(body, headers: headers) { [count = spans.count] in
             // Otherwise `dropAll` has cancelled the request.
             guard self.connection === connection else { return }
             switch $0 {

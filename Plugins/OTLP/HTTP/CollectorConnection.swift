@@ -44,10 +44,10 @@ final class CollectorConnection: ChannelInboundHandler, @unchecked Sendable {
 
     var isClosed: Bool { if case .closed = state { true } else { false } }
 
-    /// Posts JSON to the endpoint. The connection must not be closed, and must have no request in flight.
+    /// Posts a Protobuf message to the endpoint. The connection must not be closed, and must have no request in flight.
     /// - Parameter completion: Called once, on the event loop, possibly before this function returns.
     func post(
-        _ json: [UInt8], headers: HTTPHeaders, completion: @escaping (Result<CollectorResponse, Failure>) -> Void
+        _ body: [UInt8], headers: HTTPHeaders, completion: @escaping (Result<CollectorResponse, Failure>) -> Void
     ) {
         assert(request == nil && !isClosed)
         let timer = options.timeout.map { timeout in
@@ -56,8 +56,8 @@ final class CollectorConnection: ChannelInboundHandler, @unchecked Sendable {
             }
         }
         request = Request(completion: completion, timer: timer)
-        let head = makeHead(headers, bodyBytes: json.count)
-        if case .open(let channel) = state { return write(head, json, to: channel) }
+        let head = makeHead(headers, bodyBytes: body.count)
+        if case .open(let channel) = state { return write(head, body, to: channel) }
         state = .connecting
         // NIO cannot cancel an attempt to connect, so that needs a time limit of its own.
         ClientBootstrap(group: loop).connectTimeout(options.timeout ?? .minutes(2))
@@ -67,7 +67,7 @@ final class CollectorConnection: ChannelInboundHandler, @unchecked Sendable {
                     let channel = try result.get()
                     guard !self.isClosed else { return channel.close(promise: nil) }
                     try self.open(channel)
-                    self.write(head, json, to: channel)
+                    self.write(head, body, to: channel)
                 } catch {
                     self.close(because: "\(error)")
                 }
@@ -90,7 +90,7 @@ final class CollectorConnection: ChannelInboundHandler, @unchecked Sendable {
     private func makeHead(_ given: HTTPHeaders, bodyBytes: Int) -> HTTPRequestHead {
         var headers: HTTPHeaders = [
             "Host": options.endpoint.authority, "User-Agent": "swift-raft OTel-OTLP-Exporter-Swift",
-            "Content-Type": "application/json", "Content-Length": "\(bodyBytes)",
+            "Content-Type": "application/x-protobuf", "Content-Length": "\(bodyBytes)",
         ]
         for (name, _) in given {
             headers.remove(name: name)
@@ -110,10 +110,10 @@ final class CollectorConnection: ChannelInboundHandler, @unchecked Sendable {
         try pipeline.addHandler(self)
     }
 
-    private func write(_ head: HTTPRequestHead, _ json: [UInt8], to channel: any Channel) {
+    private func write(_ head: HTTPRequestHead, _ body: [UInt8], to channel: any Channel) {
         let pipeline = channel.pipeline.syncOperations
         pipeline.write(NIOAny(HTTPClientRequestPart.head(head)), promise: nil)
-        pipeline.write(NIOAny(HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: json)))), promise: nil)
+        pipeline.write(NIOAny(HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: body)))), promise: nil)
         pipeline.writeAndFlush(NIOAny(HTTPClientRequestPart.end(nil)), promise: nil)
     }
 

@@ -17,49 +17,32 @@ struct CollectorResponse {
     var head: HTTPResponseHead
     var body: [UInt8] = []
 
-    /// The JSON of both `ExportTraceServiceResponse` and `google.rpc.Status`.
-    private struct Body: Decodable {
-        var partialSuccess: PartialSuccess?
-        var message: String?
-    }
-
-    private struct PartialSuccess: Decodable {
-        var rejectedSpans: Count?
-        var errorMessage: String?
-    }
-
-    /// A 64-bit integer, which Protobuf's JSON has as a string or as a number.
-    private struct Count: Decodable {
-        let value: Int
-
-        init(from decoder: any Decoder) throws {
-            let container = try decoder.singleValueContainer()
-            value = try (try? container.decode(Int.self)) ?? Int(container.decode(String.self)) ?? 0
-        }
-    }
-
     /// Returns what the response means, as OTLP/HTTP specifies it.
     /// - Parameters:
     ///   - spans: The number of spans in the request.
     ///   - secrets: The headers whose values must not appear in a reason.
     func outcome(spans: Int, secrets: HTTPHeaders, now: Date = Date()) -> ExportOutcome {
         // A proxy answers with HTML, or with nothing. The status then says enough.
-        let body = try? JSONDecoder().decode(Body.self, from: Data(body))
+        let body = ProtobufMessage(body[...])
         func quoting(_ message: String?) -> String {
             guard let message, !message.isEmpty else { return "" }
             return ": " + String(decoding: secrets.redacting(message).utf8.prefix(300), as: UTF8.self)
         }
         let code = head.status.code
+        // The body of an error is a `google.rpc.Status`.
+        var failure: String { "HTTP status \(code)\(quoting(body?.string(2)))" }
         switch code {
         case 200..<300:
-            let rejected = min(max(body?.partialSuccess?.rejectedSpans?.value ?? 0, 0), spans)
-            let message = quoting(body?.partialSuccess?.errorMessage)
+            // The body is an `ExportTraceServiceResponse`.
+            let partialSuccess = body?.messages(1).last
+            let rejected = min(max(Int(clamping: partialSuccess?.integer(1) ?? 0), 0), spans)
+            let message = quoting(partialSuccess?.string(2))
             guard rejected > 0 || !message.isEmpty else { return .accepted }
             return .rejected(spans: rejected, reason: "the collector rejected \(rejected) of \(spans) spans\(message)")
         case 429, 502, 503, 504:
-            return .retryable(reason: "HTTP status \(code)\(quoting(body?.message))", after: retryAfter(now: now))
+            return .retryable(reason: failure, after: retryAfter(now: now))
         default:
-            return .rejected(spans: spans, reason: "HTTP status \(code)\(quoting(body?.message))")
+            return .rejected(spans: spans, reason: failure)
         }
     }
 

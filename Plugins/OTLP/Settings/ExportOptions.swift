@@ -32,7 +32,6 @@ struct ExportOptions: Sendable {
         SettingKey(
             "endpoint", .text,
             summary: "The collector's base URL, to which v1/traces is appended; if not set, http://localhost:4318"),
-        SettingKey("protocol", .choice(["http/json"]), summary: "The protocol of the requests"),
         SettingKey("headersFile", .path, summary: "A file of request headers, with one NAME: VALUE on each line"),
         SettingKey(
             "authorities", .path,
@@ -68,10 +67,11 @@ extension ExportOptions {
     /// - Throws: `OptionProblem`.
     init(_ context: ModuleContext, environment: [String: String]) throws {
         let sources = OptionSources(context: context, environment: environment)
-        if let given = sources.text("protocol", or: Self.variables("PROTOCOL")), given.text.lowercased() != "http/json"
+        if let given = sources.variable(Self.variables("PROTOCOL"), for: "protocol"),
+            given.text.lowercased() != "http/protobuf"
         {
             throw given.problem(
-                "is “\(given.text)”, but only http/json is supported: set that, and use the collector's port for HTTP")
+                "is “\(given.text)”, but only http/protobuf is supported, on the collector's port for HTTP")
         }
         self.init(endpoint: try Self.endpoint(sources))
         tls = try Self.tls(sources, for: endpoint)

@@ -1,10 +1,10 @@
 /// The encoder for spans in OTLP's JSON format (`TracesData` in `trace.proto` of opentelemetry-proto).
-public enum OTLPText {
-    /// Returns the spans as one line of UTF-8, which is also the body of an OTLP/HTTP request.
+enum OTLPText {
+    /// Returns the spans as one line of UTF-8.
     ///
     /// In this format, ids are hexadecimal and 64-bit numbers are strings.
     /// - Parameter resource: Fields that describe the process, such as `service.name`.
-    public static func line(_ spans: some Collection<FinishedSpan>, resource: [TraceField]) -> [UInt8] {
+    static func line(_ spans: some Collection<FinishedSpan>, resource: [TraceField]) -> [UInt8] {
         var text = Text()
         text.bytes.reserveCapacity(512 * spans.count + 256)
         text.add("{\"resourceSpans\":[{\"resource\":{\"attributes\":")
