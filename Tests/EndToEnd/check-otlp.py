@@ -4,6 +4,7 @@
 usage: check-otlp.py [PART...]    by default, all parts
 
   trace     with the guide's settings, one put through a follower is one connected trace from three nodes
+  redirect  a follower's redirect is no span with the status ERROR
   tls       with the guide's variables: mutual TLS and a token, which no output shows; a flush at shutdown; other protocols
   partial   a partial success is logged and counted
   outage    spans arrive after a collector has returned, and not before its Retry-After
@@ -16,7 +17,7 @@ CLIENTS, by default .build/otlp-receiver.
 import collections, contextlib, http.client, http.server, os, pathlib, re, socket, ssl, statistics, subprocess, sys, time
 
 sys.dont_write_bytecode = True
-from lib.checks import check
+from lib.checks import check, expect
 from lib.client import Connection, get, put
 from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, split, wait_until
 
@@ -228,6 +229,25 @@ def trace():
         check("elections are traced too", instances(receiver.spans, "raft.election"))
 
 
+def redirect():
+    address = next(ADDRESSES)
+    with Receiver(address) as receiver, Traced(f"tracing.spans: otlp\ntracing.otlp.endpoint: http://{address}") as cluster:
+        follower = cluster.with_role("follower")
+        # Each command has the span in which the follower redirects it, and those that fail on the leader.
+        for command, redirected, failing in [("put key value", "raft.serve", set()), ("get key", "raft.confirm", set()),
+                                             ("member remove 9", "raft.change", {"raft.serve", "raft.change"})]:
+            identifier = os.urandom(16).hex()
+            subprocess.run([cluster.programs / "raftctl", f"--endpoint=unix:{cluster.client_socket(follower)}", *command.split()],
+                           env={**os.environ, "TRACEPARENT": f"00-{identifier}-{'1' * 16}-01"}, capture_output=True, check=not failing)
+            wait_until("both nodes have served the call", lambda: len(instances(receiver.trace(identifier), "raft.serve")) >= 2)
+            spans = receiver.trace(identifier)
+            failed = [each.span.name for each in spans if each.span.status.code == each.span.status.STATUS_CODE_ERROR]
+            expect(f"{command}: only a failure on the leader is an error", sorted(failed), sorted(failing))
+            check(f"{command}: {redirected} shows the redirect", any(
+                attribute.value.string_value == "redirected" for each in spans if each.span.name == redirected
+                for attribute in each.span.attributes), spans)
+
+
 def tls():
     address = next(ADDRESSES)
     variables = dict(line.split("=", 1) for line in block("RAFTD_TRACING_SPANS").splitlines())
@@ -347,7 +367,7 @@ def hung():
         failing(address, flush_seconds=FLUSH_SECONDS)
 
 
-PARTS = {part.__name__: part for part in [trace, tls, partial, outage, dead, hung]}
+PARTS = {part.__name__: part for part in [trace, redirect, tls, partial, outage, dead, hung]}
 if unknown := set(sys.argv[1:]) - set(PARTS):
     sys.exit(f"unknown part {', '.join(sorted(unknown))}; accepted: {', '.join(PARTS)}")
 for name in sys.argv[1:] or PARTS:

@@ -206,6 +206,11 @@ extension RaftError {
             leader: leader)
     }
 
+    /// Whether the call had no effect, and the error only says that the leader, which it names, must be asked.
+    package var isRedirect: Bool {
+        outcome == .rejected && leader != nil && [.notLeader, .halted, .unlinked, .unconfirmed].contains(code)
+    }
+
     /// The reason why a span has failed. Texts of the state machine are left out, because they may quote data of users.
     package var reasonForSpan: String {
         switch code {

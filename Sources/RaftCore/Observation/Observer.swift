@@ -211,14 +211,14 @@ package final class Observer: @unchecked Sendable {
         counters.reads.failed &+= 1
         guard let id else { return }
         latencies.readFailed(id.rawValue)
-        spans?.readEnded(id.rawValue, error.message)
+        spans?.readEnded(id.rawValue, error)
     }
 
     func callBegan(_ id: CallID, trace: TraceContext?) {
         if let trace { spans?.changeBegan(id, trace) }
     }
 
-    func callEnded(_ id: CallID, _ error: RaftError?) { spans?.changeEnded(id, error?.message) }
+    func callEnded(_ id: CallID, _ error: RaftError?) { spans?.changeEnded(id, error) }
 
     // MARK: Slow parts
 

@@ -81,9 +81,7 @@ final class ClientCall: @unchecked Sendable {
 
     /// Answers with an error. If the error only says that the leader must be asked, relays the request instead.
     func answer(_ error: RaftError) {
-        guard relayable != nil, error.outcome == .rejected, let leader = error.leader,
-            [.notLeader, .halted, .unlinked, .unconfirmed].contains(error.code)
-        else { return answer(.error(error)) }
+        guard relayable != nil, error.isRedirect, let leader = error.leader else { return answer(.error(error)) }
         connection.hub.outbox.run { [self] in
             let start = { [self] in if !relay(to: leader) { answer(.error(error)) } }
             if relayable?.isQuery == true { connection.relayQuery(id, start) } else { start() }
@@ -149,10 +147,11 @@ extension RaftTracer {
     /// Ends the span of a request with the outcome of the response.
     fileprivate func end(_ span: OpenSpan, _ response: ClientResponse.Kind) {
         let fields: [TraceField] = [.outcome(response.outcome), .index(response.index.rawValue)]
-        if case .error(let error) = response {
-            fail(span, because: error.reasonForSpan, fields)
-        } else {
-            end(span, fields)
+        switch response {
+        // The client goes on to the leader, and its own span says whether the call has failed.
+        case .error(let error) where error.isRedirect: end(span, [.outcome("redirected")])
+        case .error(let error): fail(span, because: error.reasonForSpan, fields)
+        default: end(span, fields)
         }
     }
 }

@@ -8,9 +8,9 @@ extension OpenSpans {
         confirms.append((id, span))
     }
 
-    func readEnded(_ id: UInt64, _ why: String? = nil) {
+    func readEnded(_ id: UInt64, _ error: RaftError? = nil) {
         guard let position = confirms.firstIndex(where: { $0.id == id }) else { return }
-        end(confirms.remove(at: position).span, why)
+        endCall(confirms.remove(at: position).span, error)
     }
 
     func changeBegan(_ id: CallID, _ trace: TraceContext) {
@@ -18,9 +18,15 @@ extension OpenSpans {
         changes.append((id, span))
     }
 
-    func changeEnded(_ id: CallID, _ why: String?) {
+    func changeEnded(_ id: CallID, _ error: RaftError?) {
         guard let position = changes.firstIndex(where: { $0.id == id }) else { return }
-        end(changes.remove(at: position).span, why)
+        endCall(changes.remove(at: position).span, error)
+    }
+
+    /// Ends the span of a call. A redirect is no failure, because the call may still succeed on the leader.
+    private func endCall(_ span: OpenSpan, _ error: RaftError?) {
+        guard let error, error.isRedirect else { return end(span, error?.message) }
+        tracer.end(span, [.outcome("redirected")])
     }
 
     // MARK: The node's own work
