@@ -1,5 +1,7 @@
 import FoundationEssentials
+import NIOCore
 public import RaftDaemon
+import RaftTracing
 
 extension RaftModule {
     /// The span exporter `otlp`, which sends spans to an OpenTelemetry Collector by OTLP/HTTP, as Protobuf.
@@ -12,13 +14,26 @@ extension RaftModule {
         .spanExporter(
             "otlp", settings: ExportOptions.keys,
             check: { context in
-                try context.locatingProblems { _ = try ExportOptions(context, environment: environment) }
+                try context.locatingProblems { _ = try ExportSetup(context, environment: environment) }
             },
-            make: { context in
-                try context.locatingProblems {
-                    try OTLPExporter(try ExportOptions(context, environment: environment), tracer: context.tracer)
-                }
+            warnings: { context in (try? ExportSetup(context, environment: environment))?.warnings ?? [] },
+            make: { context in try context.locatingProblems { try makeOTLPExporter(context, environment: environment) }
             })
+    }
+
+    /// Returns the exporter; nil if a variable turns it off.
+    private static func makeOTLPExporter(
+        _ context: ModuleContext, environment: [String: String]
+    ) throws -> (any SpanExporter)? {
+        guard let options = try ExportSetup(context, environment: environment).options else { return nil }
+        do {
+            return try OTLPExporter(options, tracer: context.tracer)
+        } catch let problem as OptionProblem where problem.variable != nil {
+            // A variable names a file that cannot be used.
+            var reporter = ExportReporter(tracer: context.tracer, endpoint: options.endpoint)
+            reporter.reportFailure("\(problem.message); no spans are exported", at: .now())
+            return nil
+        }
     }
 }
 

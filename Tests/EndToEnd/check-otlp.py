@@ -6,6 +6,7 @@ usage: check-otlp.py [PART...]    by default, all parts
   trace     with the guide's settings, one put through a follower is one connected trace from three nodes
   redirect  a follower's redirect is no span with the status ERROR
   tls       with the guide's variables: mutual TLS and a token, which no output shows; a flush at shutdown; other protocols
+  unusable  an unusable variable is a warning, and one for the destination turns the exporter off
   partial   a partial success is logged and counted
   outage    spans arrive after a collector has returned, and not before its Retry-After
   dead      a collector that refuses connections delays neither writes nor a shutdown, and the drops are counted
@@ -270,7 +271,7 @@ def tls():
                                   env={**os.environ, **cluster.variables, **more}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
         ran = run_check(OTEL_EXPORTER_OTLP_PROTOCOL="grpc")
-        check("gRPC is rejected in one line", ran.returncode == 64 and ran.stdout.count("\n") == 1 and "http/protobuf" in ran.stdout, ran)
+        check("raftd check warns of gRPC", ran.returncode == 0 and "only http/protobuf" in ran.stdout, ran)
         ran = run_check()
         check("raftd check accepts the variables, and prints no token", ran.returncode == 0 and "s3cr3t" not in ran.stdout, ran)
 
@@ -297,6 +298,37 @@ def tls():
             resource = spans[0].resource
             check("the resource has the variables' attributes",
                   (resource["service.name"], resource["deployment.environment.name"]) == ("orders", "staging"), resource)
+
+
+@contextlib.contextmanager
+def one_node(**variables):
+    """Runs a node that is set up by variables. Yields it, and the spans, which are complete once it has stopped."""
+    address = next(ADDRESSES)
+    variables = {"RAFTD_TRACING_SPANS": "otlp", "RAFTD_TRACING_OTLP_FLUSH_TIMEOUT": "10s",
+                 "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}", **variables}
+    with Receiver(address) as receiver, Traced(variables=variables, nodes=[1]) as cluster:
+        cluster.with_role("leader")
+        yield cluster, receiver.spans
+
+
+def unusable():
+    prefix = "OTEL_EXPORTER_OTLP_"
+    ignored = {f"{prefix}PROTOCOL": "grpc", f"{prefix}TIMEOUT": "10s", "OTEL_RESOURCE_ATTRIBUTES": "a=b,c", "OTEL_BSP_MAX_QUEUE_SIZE": "0"}
+    for wrong, others, exports in [
+        ({}, {f"{prefix}PROTOCOL": "http/protobuf"}, True), (ignored, {}, True),
+        ({f"{prefix}TRACES_ENDPOINT": "collector:4318"}, {}, False), ({f"{prefix}HEADERS": "s3cr3t"}, {}, False),
+        ({f"{prefix}CERTIFICATE": "/none"}, {f"{prefix}ENDPOINT": "https://localhost:1"}, False),
+    ]:
+        print(f"with {wrong or others}")
+        with one_node(**wrong, **others) as (cluster, spans):
+            cluster.traced_put(1)
+            expect("the node has served, and stops with status 0", cluster.stop(1), 0)
+            log = cluster.log(1)
+            named = [re.search(r"variable (OTEL_\w+)", line)[1] for line in log.splitlines() if "variable OTEL_" in line]
+            expect("each unusable variable has one warning", sorted(named), sorted(wrong))
+            expect("spans arrive only if the destination is usable", bool(spans), exports)
+            expect("otherwise the log says so", "no spans are exported" in log, not exports)
+            check("the log has no token", "s3cr3t" not in log)
 
 
 def partial():
@@ -367,7 +399,7 @@ def hung():
         failing(address, flush_seconds=FLUSH_SECONDS)
 
 
-PARTS = {part.__name__: part for part in [trace, redirect, tls, partial, outage, dead, hung]}
+PARTS = {part.__name__: part for part in [trace, redirect, tls, unusable, partial, outage, dead, hung]}
 if unknown := set(sys.argv[1:]) - set(PARTS):
     sys.exit(f"unknown part {', '.join(sorted(unknown))}; accepted: {', '.join(PARTS)}")
 for name in sys.argv[1:] or PARTS:

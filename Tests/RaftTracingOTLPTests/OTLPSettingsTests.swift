@@ -92,7 +92,7 @@ struct OTLPSettingsTests {
     }
 
     @Test(
-        "A wrong variable is named, and a secret in it is not quoted",
+        "A wrong variable is named in a warning, and a secret in it is not quoted",
         arguments: [
             ("PROTOCOL", "grpc", "is “grpc”, but only http/protobuf is supported"),
             ("TRACES_PROTOCOL", "http/json", "is “http/json”, but only http/protobuf is supported"),
@@ -108,9 +108,36 @@ struct OTLPSettingsTests {
             ("HEADERS", "Content-Length=1", "has a mistake in entry 1: remove Content-Length"),
         ])
     func wrongVariables(variable: String, value: String, message: String) throws {
-        let line = try problem(environment: [Self.prefix + variable: value])
+        let hints = try load(environment: [Self.prefix + variable: value]).hints
+        let line = try #require(hints.first { $0.isIgnored }).description
         #expect(line.contains("environment variable \(Self.prefix + variable) \(message)"), "\(line)")
         #expect(!line.contains("s3cr3t"))
+    }
+
+    @Test("Unusable variables count as not set, and the others still apply")
+    func ignoredVariables() throws {
+        let setup = try makeSetup(environment: [
+            Self.prefix + "PROTOCOL": "grpc", Self.prefix + "TRACES_TIMEOUT": "10s", Self.prefix + "TIMEOUT": "2000",
+            "OTEL_RESOURCE_ATTRIBUTES": "a=b,c", "OTEL_BSP_MAX_QUEUE_SIZE": "0",
+        ])
+        #expect(setup.warnings.count == 4)
+        #expect(setup.options?.timeout == .seconds(2))
+        #expect(setup.options?.resource.count == 3)
+        #expect(setup.options?.queueSpans == 8192)
+    }
+
+    @Test(
+        "An unusable variable for the destination turns the exporter off, and no other takes its place",
+        arguments: [
+            ("", ["TRACES_ENDPOINT": "collector", "ENDPOINT": "http://all"]),
+            ("", ["TRACES_HEADERS": "token", "HEADERS": "a=1"]), ("authorities: /a", ["ENDPOINT": "http://clear"]),
+            ("", ["ENDPOINT": "https://a", "CLIENT_KEY": "/k"]),
+            ("", ["ENDPOINT": "https://a", "CLIENT_CERTIFICATE": "/c"]),
+            ("", ["ENDPOINT": "https://a", "CERTIFICATE": "/none"]),
+        ] as [(String, [String: String])])
+    func exporterOff(section: String, variables: [String: String]) throws {
+        let environment = Dictionary(uniqueKeysWithValues: variables.map { (Self.prefix + $0.key, $0.value) })
+        #expect(try !makeTracer(section, environment: environment).hasSpans)
     }
 
     @Test(

@@ -31,15 +31,24 @@ func load(_ section: String = "", environment: [String: String] = [:]) throws ->
             """, path: "node.yaml", registry: try makeRegistry(environment: environment))
 }
 
-func makeOptions(_ section: String = "", environment: [String: String] = [:]) throws -> ExportOptions {
+func makeSetup(_ section: String = "", environment: [String: String] = [:]) throws -> ExportSetup {
     let context = ModuleContext(configuration: try load(section, environment: environment))
-    return try ExportOptions(context.scoped(to: .spanExporter, "otlp"), environment: environment)
+    return try ExportSetup(context.scoped(to: .spanExporter, "otlp"), environment: environment)
+}
+
+func makeOptions(_ section: String = "", environment: [String: String] = [:]) throws -> ExportOptions {
+    let setup = try makeSetup(section, environment: environment)
+    return try #require(setup.options)
+}
+
+func makeTracer(_ section: String = "", environment: [String: String] = [:]) throws -> RaftTracer {
+    try TraceSetup.tracer(try load(section, environment: environment), makeRegistry(environment: environment))
 }
 
 /// Returns the line with which a node rejects its settings, or fails to make the exporter.
 func problem(_ section: String = "", environment: [String: String] = [:]) throws -> String {
     do {
-        _ = try TraceSetup.tracer(try load(section, environment: environment), makeRegistry(environment: environment))
+        _ = try makeTracer(section, environment: environment)
         return "accepted"
     } catch let error as SettingsError {
         return error.description

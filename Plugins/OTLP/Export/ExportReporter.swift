@@ -49,7 +49,7 @@ extension EventKind {
     static var exportFailed: EventKind {
         EventKind(
             "otlp.export.failed", id: "fec22a80cdab9ae8c630643e886706f2", level: .warning, fields: "address reason",
-            "A request to the OpenTelemetry Collector failed, or the collector rejected spans or sent a warning.")
+            "Spans could not be sent to the OpenTelemetry Collector, or it rejected some or sent a warning.")
     }
 
     static var spansDropped: EventKind {

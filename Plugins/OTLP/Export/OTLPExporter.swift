@@ -19,7 +19,7 @@ final class OTLPExporter: SpanExporter {
     /// Creates an exporter. It connects when it has spans.
     /// - Throws: `OptionProblem` if a file of the options cannot be used.
     init(_ options: ExportOptions, tracer: RaftTracer) throws {
-        // The files are read again later. A mistake that they already have should stop the node now.
+        // The files are read again later. A mistake that they already have should show now.
         _ = try options.headers.load()
         _ = try options.tls.makeHandler(for: options.endpoint)
         sender = BatchSender(options, tracer: tracer, on: loop)

@@ -35,11 +35,16 @@ struct ClientTLS: Sendable {
         do {
             let context = try NIOSSLContext(configuration: configuration)
             return try NIOSSLClientHandler(context: context, serverHostname: endpoint.serverName)
-        } catch NIOSSLError.failedToLoadPrivateKey {
-            throw OptionProblem(
-                setting: "key", message: "is not the key of the client certificate: use a matching pair")
         } catch {
-            throw OptionProblem(setting: "endpoint", message: "cannot be used with TLS: \(error)")
+            // If several options conflict, a variable is blamed, because that does not stop the node.
+            if case NIOSSLError.failedToLoadPrivateKey = error, let certificate, let key {
+                guard key.variable == nil, certificate.variable != nil else {
+                    throw key.problem("is not the key of the client certificate: use a matching pair")
+                }
+                throw certificate.problem("is not the certificate of tracing.otlp.key: use a matching pair")
+            }
+            let variable = [certificate, authorities].compactMap { $0 }.first { $0.variable != nil }
+            throw (variable ?? endpoint.given).problem("cannot be used with TLS: \(error)")
         }
     }
 

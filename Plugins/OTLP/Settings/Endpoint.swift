@@ -3,6 +3,8 @@ import NIOCore
 
 /// The URL to which spans are posted.
 struct Endpoint: Sendable, CustomStringConvertible {
+    /// The setting or the variable that has the URL.
+    let given: GivenOption
     let usesTLS: Bool
     /// A DNS name or an IP address, without the brackets of IPv6.
     let host: String
@@ -22,6 +24,7 @@ struct Endpoint: Sendable, CustomStringConvertible {
         guard url.user == nil, url.password == nil, url.query == nil, url.fragment == nil else {
             throw given.problem("has a user, a query or a fragment: remove it, and put credentials in a header")
         }
+        self.given = given
         usesTLS = scheme == "https"
         host = name.hasPrefix("[") ? String(name.dropFirst().dropLast()) : name
         port = url.port ?? (usesTLS ? 443 : 80)

@@ -128,6 +128,10 @@ extension ExportOptions {
         guard endpoint.usesTLS else {
             // A variable may be meant for the endpoint of another signal, but a setting shows that TLS is expected.
             for case let file? in [tls.authorities, tls.certificate, tls.key] where file.variable == nil {
+                guard endpoint.given.variable == nil else {
+                    throw endpoint.given.problem(
+                        "is in clear text, but tracing.otlp.\(file.setting) is set: use https://")
+                }
                 throw file.problem("is set, but \(endpoint) is in clear text: use an endpoint with https://")
             }
             return ClientTLS()

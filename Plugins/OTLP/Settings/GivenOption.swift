@@ -11,7 +11,8 @@ struct GivenOption: Sendable {
     /// Returns an error about this option.
     /// - Parameter message: The mistake and its correction, as in `is not a URL: …`.
     func problem(_ message: String) -> OptionProblem {
-        OptionProblem(setting: setting, message: variable.map { "environment variable \($0) \(message)" } ?? message)
+        let subject = variable.map { "environment variable \($0) " } ?? ""
+        return OptionProblem(setting: setting, variable: variable, message: subject + message)
     }
 
     /// Returns the entries of a text such as `name=value,other=a%20b`, which is W3C Baggage without metadata.
@@ -54,6 +55,8 @@ struct GivenOption: Sendable {
 struct OptionProblem: Error, CustomStringConvertible {
     /// The name of the setting, without its section.
     var setting: String
+    /// The environment variable that has the mistake; nil if the setting has it.
+    var variable: String?
     var message: String
 
     var description: String { "tracing.otlp.\(setting): \(message)" }

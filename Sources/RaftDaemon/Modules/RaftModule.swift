@@ -226,14 +226,19 @@ public struct RaftModule: Sendable {
     /// - Parameters:
     ///   - check: Throws ``ModuleContext/error(_:_:)`` for invalid settings, and opens nothing. Called whenever
     ///     settings that choose the exporter are read, also by the command `check`.
-    ///   - make: Returns the exporter. It must not block, because the threads of the node call it.
+    ///   - warnings: Returns one line for each mistake that must not stop the node. A starting node logs them, and
+    ///     the command `check` prints them.
+    ///   - make: Returns the exporter, which must not block, because the threads of the node call it. With nil, the
+    ///     node records no spans.
     public static func spanExporter(
         _ name: String, settings: [SettingKey] = [],
         check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
-        make: @escaping @Sendable (ModuleContext) throws -> any SpanExporter
+        warnings: @escaping @Sendable (ModuleContext) -> [String] = { _ in [] },
+        make: @escaping @Sendable (ModuleContext) throws -> (any SpanExporter)?
     ) -> RaftModule {
         let module = SpanExporterModule(
             check: { try check($0.scoped(to: .spanExporter, name)) },
+            warnings: { warnings($0.scoped(to: .spanExporter, name)) },
             make: { try make($0.scoped(to: .spanExporter, name)) })
         return RaftModule(name, settings: settings, body: .spanExporter(module))
     }
@@ -287,7 +292,8 @@ package struct StorageModule: Sendable {
 
 struct SpanExporterModule: Sendable {
     let check: @Sendable (ModuleContext) throws -> Void
-    let make: @Sendable (ModuleContext) throws -> any SpanExporter
+    let warnings: @Sendable (ModuleContext) -> [String]
+    let make: @Sendable (ModuleContext) throws -> (any SpanExporter)?
 }
 
 struct TransportModule: Sendable {

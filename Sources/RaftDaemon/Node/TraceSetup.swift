@@ -77,7 +77,9 @@ enum TraceSetup {
             // The node's tracer needs the exporter, so the exporter reports through one of its own, without spans.
             let tracer = RaftTracer(
                 sink: sink, level: configuration.traceLevel, fields: fields(configuration), spans: nil)
-            exporter = try registry.spanExporter(name).make(ModuleContext(configuration: configuration, tracer: tracer))
+            let context = ModuleContext(configuration: configuration, tracer: tracer)
+            guard let made = try registry.spanExporter(name).make(context) else { return nil }
+            exporter = made
         }
         return SpanRecorder(exporter: exporter, oneIn: configuration.sampleOneIn)
     }

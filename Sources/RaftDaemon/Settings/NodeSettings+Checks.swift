@@ -245,6 +245,10 @@ extension NodeSettings {
         for each in dependent where !each.isUsed && isChanged(each.key) {
             add(each.key, isIgnored: true, "has no effect: \(each.advice)")
         }
+        if case .module(let name) = spans, let exporter = try? registry.spanExporter(name) {
+            let warnings = exporter.warnings(ModuleContext(configuration: self))
+            hints += warnings.map { SettingsHint(isIgnored: true, message: $0) }
+        }
         if storageModule == "memory" {
             add("storage.module", "memory: this node loses its data when it stops")
             if mark != nil { add("node.mark", isIgnored: true, "has no effect: storage memory keeps nothing on disk") }
