@@ -7,6 +7,7 @@ usage: check-otlp.py [PART...]    by default, all parts
   redirect  a follower's redirect is no span with the status ERROR
   tls       with the guide's variables: mutual TLS and a token, which no output shows; a flush at shutdown; other protocols
   unusable  an unusable variable is a warning, and one for the destination turns the exporter off
+  sampler   OTEL_TRACES_SAMPLER decides which requests are traced, unless tracing.sampleOneIn is set
   partial   a partial success is logged and counted
   outage    spans arrive after a collector has returned, and not before its Retry-After
   dead      a collector that refuses connections delays neither writes nor a shutdown, and the drops are counted
@@ -331,6 +332,25 @@ def unusable():
             check("the log has no token", "s3cr3t" not in log)
 
 
+def sampler():
+    name, argument, setting = "OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG", "RAFTD_TRACING_SAMPLE_ONE_IN"
+    # By chance, fewer than one run in a billion traces none or all of 80 writes at a ratio of 0.75.
+    for variables, expected in [
+        ({}, [0]), ({name: "always_on"}, [80]), ({name: "parentbased_traceidratio", argument: "0.75"}, range(1, 80)),
+        ({name: "always_off"}, [0]), ({name: "always_off", setting: "1"}, [80]), ({name: "always_on", setting: "0"}, [0]),
+    ]:
+        print(f"with {variables}")
+        with one_node(**variables) as (cluster, spans):
+            connection = Connection(cluster.client_socket(1))
+            for number in range(80):
+                connection.propose(put(b"%d" % number, b"value"))
+            cluster.stop(1)
+            traced = sum(each.span.name == "raft.serve" for each in spans)
+            check(f"{traced} of 80 writes are traced", traced in expected)
+            expect("only always_off also omits the election", not spans, variables == {name: "always_off"})
+            expect("the log has a hint only if nothing chooses a rate", "tracing.sampleOneIn" in cluster.log(1), not variables)
+
+
 def partial():
     address = next(ADDRESSES)
     with Receiver(address) as receiver:
@@ -399,7 +419,7 @@ def hung():
         failing(address, flush_seconds=FLUSH_SECONDS)
 
 
-PARTS = {part.__name__: part for part in [trace, redirect, tls, unusable, partial, outage, dead, hung]}
+PARTS = {part.__name__: part for part in [trace, redirect, tls, unusable, sampler, partial, outage, dead, hung]}
 if unknown := set(sys.argv[1:]) - set(PARTS):
     sys.exit(f"unknown part {', '.join(sorted(unknown))}; accepted: {', '.join(PARTS)}")
 for name in sys.argv[1:] or PARTS:

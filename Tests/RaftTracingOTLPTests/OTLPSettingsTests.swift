@@ -114,6 +114,21 @@ struct OTLPSettingsTests {
         #expect(!line.contains("s3cr3t"))
     }
 
+    @Test(
+        "A sampler gives a ratio, and an unusable one or argument counts as not set",
+        arguments: [
+            ("", "0.5", nil, 0), ("Always_On", "junk", 1, 0), ("parentbased_always_on", "", 1, 0),
+            ("parentbased_always_off", "", 0, 0), ("traceidratio", "0.75", 0.75, 0), ("traceidratio", "", 1, 0),
+            ("parentbased_traceidratio", "1e-3", 0.001, 0), ("traceidratio", "nan", 1, 1), ("traceidratio", "2", 1, 1),
+            ("xray", "", nil, 1),
+        ] as [(String, String, Double?, Int)])
+    func samplers(name: String, argument: String, ratio: Double?, warnings: Int) throws {
+        let setup = try makeSetup(environment: ["OTEL_TRACES_SAMPLER": name, "OTEL_TRACES_SAMPLER_ARG": argument])
+        let options = try #require(setup.options)
+        #expect(options.sampler?.ratio == ratio)
+        #expect(setup.warnings.count == warnings)
+    }
+
     @Test("Unusable variables count as not set, and the others still apply")
     func ignoredVariables() throws {
         let setup = try makeSetup(environment: [

@@ -72,6 +72,18 @@ struct SpanRecorderTests {
         #expect(memory.spans.isEmpty)
     }
 
+    @Test(
+        "A ratio samples that share of the requests",
+        arguments: [(0, 0), (0.25, 2), (0.75, 6), (1, 8), (-1, 0), (7, 8), (Double.nan, 0)] as [(Double, Int)])
+    func ratio(ratio: Double, sampled: Int) {
+        let draws: [UInt64] = (0..<8).map { (eighth: UInt64) in eighth << 29 + 1 }
+        let spans = draws.compactMap { draw in
+            let recorder = SpanRecorder(exporter: MemorySpanExporter(), ratio: ratio, random: { draw })
+            return SpanSource(recorder).start(.serve, in: nil, at: 1)
+        }
+        #expect(spans.count == sampled)
+    }
+
     @Test("The context of the current task becomes the parent, and a backend without traceparent records nothing")
     func tasks() async throws {
         let memory = MemorySpanExporter()

@@ -15,6 +15,7 @@ final class OTLPExporter: SpanExporter {
     private let loop = OTLPExporter.threads.next()
     private let sender: BatchSender
     private let flushTimeout: TimeAmount
+    let samplingRatio: Double?
 
     /// Creates an exporter. It connects when it has spans.
     /// - Throws: `OptionProblem` if a file of the options cannot be used.
@@ -24,6 +25,7 @@ final class OTLPExporter: SpanExporter {
         _ = try options.tls.makeHandler(for: options.endpoint)
         sender = BatchSender(options, tracer: tracer, on: loop)
         flushTimeout = options.flushTimeout
+        samplingRatio = options.sampler?.ratio
     }
 
     deinit { loop.execute { [sender] in sender.dropAll() } }

@@ -11,6 +11,8 @@ struct ExportOptions: Sendable {
     var tls = ClientTLS()
     /// The attributes that describe this node, sorted by key.
     var resource: [TraceField] = []
+    /// The sampler of the variables; nil leaves the sampling to `tracing.sampleOneIn`.
+    var sampler: Sampler?
     /// The time limit of one request, including its connection; nil for none.
     var timeout: TimeAmount? = .seconds(10)
     /// The longest time for which a span waits for its batch to fill.
@@ -76,6 +78,7 @@ extension ExportOptions {
         self.init(endpoint: try Self.endpoint(sources))
         tls = try Self.tls(sources, for: endpoint)
         resource = try Self.resource(sources)
+        sampler = try Sampler.read(sources)
         if let file = sources.text("headersFile", or: []) {
             headers = .file(file)
         } else if let list = sources.variable(Self.variables("HEADERS"), for: "headersFile") {

@@ -30,5 +30,9 @@ struct ExportSetup {
                 usable[variable] = nil
             }
         }
+        if options?.sampler == .off {
+            options = nil
+            warnings.append("environment variable OTEL_TRACES_SAMPLER is always_off; no spans are exported")
+        }
     }
 }

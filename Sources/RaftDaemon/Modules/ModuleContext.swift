@@ -58,6 +58,8 @@ public struct ModuleContext: Sendable {
     public var node: NodeID { configuration.id }
     /// The addresses at which this node listens for other members (`transport.listen`).
     public var listen: [String] { configuration.listen }
+    /// The sampling interval of requests (`tracing.sampleOneIn`); nil if it is not set.
+    public var sampleOneIn: Int? { settings.isSet("tracing.sampleOneIn") ? configuration.sampleOneIn : nil }
     /// The maximum number of clients that a gateway with its own sockets may serve at a time. With more, the node could
     /// run out of file descriptors and stop.
     public var maximumConnections: Int { DescriptorBudget(for: configuration).clients }

@@ -60,6 +60,9 @@ enum TraceSetup {
     ) throws -> (any Tracer)? {
         // Plugins use the program's backend in any case, and two backends would each have a part of a trace.
         if hasOwnBackend, configuration.spans != .none { return InstrumentationSystem.tracer }
+        // The node's tracer needs the exporter, so there is another one for now, without spans.
+        let tracer = RaftTracer(sink: sink, level: configuration.traceLevel, fields: fields(configuration), spans: nil)
+        let context = ModuleContext(configuration: configuration, tracer: tracer)
         let exporter: any SpanExporter
         switch configuration.spans {
         case .auto, .none: return nil
@@ -74,12 +77,13 @@ enum TraceSetup {
                     TraceField("service.instance.id", .string(id)),
                 ], warnings: sink)
         case .module(let name):
-            // The node's tracer needs the exporter, so the exporter reports through one of its own, without spans.
-            let tracer = RaftTracer(
-                sink: sink, level: configuration.traceLevel, fields: fields(configuration), spans: nil)
-            let context = ModuleContext(configuration: configuration, tracer: tracer)
             guard let made = try registry.spanExporter(name).make(context) else { return nil }
             exporter = made
+        }
+        if context.sampleOneIn == nil {
+            if let ratio = exporter.samplingRatio { return SpanRecorder(exporter: exporter, ratio: ratio) }
+            let reason = "is not set, so a request is traced only if its caller traces it: set it, such as to 1000"
+            tracer.notice(.settingsHint, "tracing.sampleOneIn: \(reason)", fields: [.reason(reason)])
         }
         return SpanRecorder(exporter: exporter, oneIn: configuration.sampleOneIn)
     }

@@ -16,8 +16,14 @@ public protocol SpanExporter: Sendable {
     ///
     /// A node publishes it as the metric `raft_spans_dropped_total`.
     var droppedSpans: Int? { get }
+
+    /// The share of requests without a trace context that this exporter asks for, from 0 to 1. Default: nil.
+    ///
+    /// A daemon uses it if `tracing.sampleOneIn` is not set.
+    var samplingRatio: Double? { get }
 }
 
 extension SpanExporter {
     public var droppedSpans: Int? { nil }
+    public var samplingRatio: Double? { nil }
 }

@@ -7,7 +7,8 @@ public import Tracing
 /// that starts a trace decides whether it is recorded, and all other processes follow this decision.
 public struct SpanRecorder: Tracing.Tracer, FlushableTracer {
     let exporter: any SpanExporter
-    private let oneIn: UInt64
+    /// The sampling rate: `sampled` in `total` requests are recorded. `total` is never zero.
+    private let rate: (sampled: UInt64, total: UInt64)
     private let random: @Sendable () -> UInt64
 
     /// Creates a recorder that appends spans to a file in OTLP's JSON format.
@@ -37,8 +38,20 @@ public struct SpanRecorder: Tracing.Tracer, FlushableTracer {
     ///     requests, and 0 records none. Other spans, such as elections and snapshots, are rare and always recorded.
     ///   - random: Returns random numbers for ids and sampling. By default, those of the system.
     public init(exporter: any SpanExporter, oneIn: Int, random: (@Sendable () -> UInt64)? = nil) {
+        self.init(exporter: exporter, rate: oneIn > 0 ? (1, UInt64(oneIn)) : (0, 1), random: random)
+    }
+
+    /// Creates a recorder that samples a share of the requests without a trace context, from 0 to 1.
+    package init(exporter: any SpanExporter, ratio: Double, random: (@Sendable () -> UInt64)? = nil) {
+        let total: UInt64 = 1 << 32
+        let sampled = ratio > 0 ? UInt64(min(ratio, 1) * Double(total)) : 0
+        self.init(exporter: exporter, rate: (sampled, total), random: random)
+    }
+
+    private init(exporter: any SpanExporter, rate: (sampled: UInt64, total: UInt64), random: (@Sendable () -> UInt64)?)
+    {
         self.exporter = exporter
-        self.oneIn = UInt64(max(0, oneIn))
+        self.rate = rate
         self.random = random ?? { UInt64.random(in: .min ... .max) }
     }
 
@@ -89,7 +102,7 @@ public struct SpanRecorder: Tracing.Tracer, FlushableTracer {
     private func isSampled(_ name: String, _ kind: SpanKind) -> Bool {
         // The calls of gateways have names of their own.
         guard Self.requests.contains(name) || kind == .server && !name.hasPrefix("raft.") else { return true }
-        return oneIn > 0 && (oneIn == 1 || random() % oneIn == 0)
+        return rate.sampled > 0 && (rate.sampled == rate.total || random() % rate.total < rate.sampled)
     }
 
     private static let requests = Set(SpanName.all.filter(\.isRequest).map(\.name))

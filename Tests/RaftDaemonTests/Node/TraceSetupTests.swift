@@ -65,7 +65,8 @@ struct TraceSetupTests {
     func exporter() throws {
         let sink = MemorySink()
         let registry = try builtins(Self.losing, .sink("memory") { _ in sink })
-        let configuration = try load(Self.base + "tracing: { sink: memory, spans: losing }", registry: registry)
+        let yaml = Self.base + "tracing: { sink: memory, spans: losing, sampleOneIn: 0 }"
+        let configuration = try load(yaml, registry: registry)
         let tracer = try TraceSetup.tracer(configuration, registry)
         tracer.end(try #require(tracer.startSpan(.election, in: nil)))
         tracer.flush()
