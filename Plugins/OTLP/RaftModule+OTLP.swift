@@ -17,7 +17,8 @@ extension RaftModule {
                 try context.locatingProblems { _ = try ExportSetup(context, environment: environment) }
             },
             warnings: { context in (try? ExportSetup(context, environment: environment))?.warnings ?? [] },
-            make: { context in try context.locatingProblems { try makeOTLPExporter(context, environment: environment) }
+            make: { context in
+                try context.locatingProblems { try makeOTLPExporter(context, environment: environment) }
             })
     }
 

@@ -22,8 +22,8 @@ struct ExportPolicyTests {
         #expect(outcome(307) == .rejected(spans: 5, reason: "HTTP status 307"))
     }
 
-    @Test("A success needs no body", arguments: ["", "\n\0", "{}", "OK"])
-    func success(body: String) { #expect(outcome(200, Array(body.utf8)) == .accepted) }
+    @Test("A success needs no body", arguments: [[], [0x0A, 0], Array("{}".utf8), Array("OK".utf8)] as [[UInt8]])
+    func success(body: [UInt8]) { #expect(outcome(200, body) == .accepted) }
 
     @Test(
         "A partial success loses the spans that it counts, but never more than were sent",

@@ -233,12 +233,12 @@ public struct RaftModule: Sendable {
     public static func spanExporter(
         _ name: String, settings: [SettingKey] = [],
         check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
-        warnings: @escaping @Sendable (ModuleContext) -> [String] = { _ in [] },
+        warnings: (@Sendable (ModuleContext) -> [String])? = nil,
         make: @escaping @Sendable (ModuleContext) throws -> (any SpanExporter)?
     ) -> RaftModule {
         let module = SpanExporterModule(
             check: { try check($0.scoped(to: .spanExporter, name)) },
-            warnings: { warnings($0.scoped(to: .spanExporter, name)) },
+            warnings: { warnings?($0.scoped(to: .spanExporter, name)) ?? [] },
             make: { try make($0.scoped(to: .spanExporter, name)) })
         return RaftModule(name, settings: settings, body: .spanExporter(module))
     }
