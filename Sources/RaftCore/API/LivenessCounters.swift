@@ -28,16 +28,16 @@ package final class LivenessCounters: Sendable {
     func includeProgress(of machine: (any StoredStateMachine)?) { stored.withLock { $0 = machine } }
 
     package func recovered() { recoveryCount.wrappingAdd(1, ordering: .relaxed) }
-    func turned() { driverCount.wrappingAdd(1, ordering: .relaxed) }
-    func wrote() { storageCount.wrappingAdd(1, ordering: .relaxed) }
+    func countIteration() { driverCount.wrappingAdd(1, ordering: .relaxed) }
+    func countWrite() { storageCount.wrappingAdd(1, ordering: .relaxed) }
 
     /// Called for every entry, by one thread at a time: no atomic addition is needed.
-    func stepped() { machineCount.store(machineCount.load(ordering: .relaxed) &+ 1, ordering: .relaxed) }
+    func countStep() { machineCount.store(machineCount.load(ordering: .relaxed) &+ 1, ordering: .relaxed) }
 }
 
 extension Raft {
     /// The steps that the node's parts have counted.
-    package var liveness: LivenessCounters { host.pulse }
+    package var liveness: LivenessCounters { host.liveness }
 
     /// Asks the driver, the storage thread and the state machine's thread to count in `liveness` when they reach this
     /// request.

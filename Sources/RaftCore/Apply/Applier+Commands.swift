@@ -45,7 +45,7 @@ extension Applier {
     /// Neither follows from the size of the commands, so the clock is read after each one (rule P6).
     @inline(__always)
     private func endEntry() -> Bool {
-        pulse.stepped()
+        liveness.countStep()
         state.budget.record(at: now)
         return state.budget.isUsedUp || state.collectsOutputs && outputs.hasFullBatch
     }

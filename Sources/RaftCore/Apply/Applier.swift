@@ -31,7 +31,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     private let wakeUps: WakeUps
     let digests: StateDigests?
     let gauge: AppliedGauge
-    let pulse: LivenessCounters
+    let liveness: LivenessCounters
     let tally: ProposalCounters
     let crashes: CrashCounter
     let refusals: RefusalHistory
@@ -76,7 +76,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         wakeUps = calls.wakeUps
         digests = calls.digests
         gauge = gauges.applied
-        pulse = gauges.pulse
+        liveness = gauges.liveness
         tally = gauges.tally
         crashes = gauges.crashes
         refusals = gauges.refusals
@@ -171,7 +171,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     private func handle(_ request: ApplyRequest) {
         // The applier is alive even if other requests wait for a snapshot.
-        if case .beat = request { return pulse.stepped() }
+        if case .beat = request { return liveness.countStep() }
         if case .measure(let measurement) = request {
             let hasState = state.waitsFor != .restoration && !isUnconfirmed
             measurement.wasReached.store(true, ordering: .relaxed)

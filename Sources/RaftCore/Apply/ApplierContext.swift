@@ -38,7 +38,7 @@ struct ApplierCalls {
 /// The gauges and counters that an applier writes, and other threads read.
 struct ApplierGauges {
     var applied = AppliedGauge()
-    var pulse = LivenessCounters()
+    var liveness = LivenessCounters()
     var tally = ProposalCounters()
     /// Records the state machine's work, so that the next start knows where this process has crashed (rule C12).
     var crashes = CrashCounter()

@@ -81,7 +81,8 @@ final class ApplyQueue {
             machine, stored: stored, applied: engine.appliedIndex, in: context,
             calls: ApplierCalls(gate: gate, forwarded: forwarded, streams: streams, digests: digests, wakeUps: wakeUps),
             gauges: ApplierGauges(
-                applied: gauge, pulse: host.pulse, tally: mailbox.tally, crashes: guards.crashes, refusals: refusals))
+                applied: gauge, liveness: host.liveness, tally: mailbox.tally, crashes: guards.crashes,
+                refusals: refusals))
     }
 
     /// The applier's `OutputFeed`. Any thread may use it.

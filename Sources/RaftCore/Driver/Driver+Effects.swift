@@ -65,7 +65,7 @@ extension Driver {
             case .unsubscribe(let id): observer.unsubscribe(id: id)
             case .alarm: alarmRang()
             case .beat:
-                host.pulse.turned()
+                host.liveness.countIteration()
                 host.storage.beat()
                 applyQueue.submit(.beat, &engine)
             case .handOver(let policy, let completion): continueHandover(policy, completion)

@@ -36,7 +36,7 @@ package struct EngineOptions: Hashable, Sendable {
     var longRoundTrip: UInt64 { electionTimeout.lowerBound / 2 }
     /// The time for which a peer must be the better leader before it gets leadership. It covers several measurements of
     /// that peer (rule T3).
-    var probation: UInt64 { max(3_000_000_000, 4 * electionTimeout.upperBound) }
+    var successionDelay: UInt64 { max(3_000_000_000, 4 * electionTimeout.upperBound) }
 }
 
 extension Duration {

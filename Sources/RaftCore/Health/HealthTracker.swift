@@ -213,7 +213,7 @@ final class HealthTracker {
 
     /// Pings a state machine that has had nothing to do for a deadline. While nothing commits, no pulse reaches it.
     private func pingIdleStateMachine(_ engine: inout RaftEngine, at now: Instant) {
-        let steps = host.pulse.machine
+        let steps = host.liveness.machine
         if steps != machine.steps {
             machine = (steps, now, nil)
         } else if machine.pinged == nil, now - machine.changed > deadline, !engine.hasFailed {

@@ -14,7 +14,7 @@ package final class NodeHost: @unchecked Sendable {
     package let environment: any RuntimeEnvironment
     let storage: StorageAccess
     let mailbox: Mailbox
-    let pulse: LivenessCounters
+    let liveness: LivenessCounters
     /// The current run of this node, and the last known runs of its peers (rule M10).
     private let runs: PeerRuns
     @exclusivity(unchecked) private(set) var directory: PeerDirectory
@@ -30,7 +30,7 @@ package final class NodeHost: @unchecked Sendable {
         let mailbox = Mailbox(startup.options, on: environment.driverQueue)
         node = startup.node
         clusterName = startup.clusterName
-        pulse = startup.liveness
+        liveness = startup.liveness
         self.transport = transport
         self.environment = environment
         self.mailbox = mailbox
@@ -45,7 +45,7 @@ package final class NodeHost: @unchecked Sendable {
         run.isSoleVoter = engine.membership.quorum.isSingle && engine.membership.isVoter(engine.member)
         runs = PeerRuns(own: run)
         self.storage = StorageAccess(
-            storage, on: storageQueue, environment, options: startup.options, pulse: pulse,
+            storage, on: storageQueue, environment, options: startup.options, liveness: liveness,
             report: { mailbox.post($0) })
     }
 

@@ -25,14 +25,14 @@ final class StorageAccess: @unchecked Sendable {
 
     init(
         _ log: any LogStorage, on serialQueue: any SerialQueue, _ environment: any RuntimeEnvironment,
-        options: EngineOptions, pulse: LivenessCounters, report: @escaping @Sendable (Mail) -> Void
+        options: EngineOptions, liveness: LivenessCounters, report: @escaping @Sendable (Mail) -> Void
     ) {
         self.log = log
         self.serialQueue = serialQueue
         isInline = log.commitsInstantly
-        heartbeat = ClosureJob { pulse.wrote() }
+        heartbeat = ClosureJob { liveness.countWrite() }
         writer = StorageWriter(
-            storage: log, serialQueue: serialQueue, options: options, pulse: pulse,
+            storage: log, serialQueue: serialQueue, options: options, liveness: liveness,
             clock: { environment.now() }, report: report)
         let isWatched = log.place != nil || log is MarkedStorage
         watch = isWatched ? StorageMonitor(log, environment, reserve: options.diskReserve, report: report) : nil

@@ -23,7 +23,7 @@ final class StorageWriter: Job {
     private let storage: any LogStorage
     private let serialQueue: any SerialQueue
     private let options: EngineOptions
-    private let pulse: LivenessCounters
+    private let liveness: LivenessCounters
     private let clock: @Sendable () -> Instant
     private let report: @Sendable (Mail) -> Void
     private let queue = Mutex(Queue())
@@ -34,13 +34,13 @@ final class StorageWriter: Job {
 
     init(
         storage: any LogStorage, serialQueue: any SerialQueue, options: EngineOptions,
-        pulse: LivenessCounters = LivenessCounters(), clock: @escaping @Sendable () -> Instant,
+        liveness: LivenessCounters = LivenessCounters(), clock: @escaping @Sendable () -> Instant,
         report: @escaping @Sendable (Mail) -> Void
     ) {
         self.storage = storage
         self.serialQueue = serialQueue
         self.options = options
-        self.pulse = pulse
+        self.liveness = liveness
         self.clock = clock
         self.report = report
     }
@@ -96,7 +96,7 @@ final class StorageWriter: Job {
             }
             guard let work else { return }
             // Under load this loop does not end, so the job that reports liveness cannot run. Report it here.
-            pulse.wrote()
+            liveness.countWrite()
             if work.hasFailed { continue }
             if !work.batches.isEmpty {
                 do {

@@ -77,7 +77,7 @@ extension Applier {
     {
         let refusal = CommandRefused(SwitchingLibrary(library: next))
         for position in 0..<batch.count {
-            pulse.stepped()
+            liveness.countStep()
             _ = try passGuard(at: batch.firstIndex + position)
             if batch.kind(at: position) == .command, try refuse(position, of: batch, &waiters, with: refusal) {
                 continue
@@ -135,7 +135,7 @@ extension Applier {
             !batch.isEmpty
         {
             search.pass(batch, with: own)
-            pulse.stepped()
+            liveness.countStep()
         }
         state.librarySearch = search
         if search.found != before { report(.input(.snapshotNeeded(through: search.found))) }

@@ -109,7 +109,7 @@ struct SlownessDetector {
         case .stateMachine: 2 * options.slowWrite
         case .host: options.electionTimeout.lowerBound
         case .roundTrip: options.longRoundTrip
-        case .follower: options.probation
+        case .follower: options.successionDelay
         }
     }
 

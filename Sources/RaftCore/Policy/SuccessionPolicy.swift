@@ -46,7 +46,7 @@ struct SuccessionPolicy {
 
     private var timeout: Duration { .nanoseconds(options.electionTimeout.upperBound) }
     private var longestSilence: Duration { timeout + .nanoseconds(options.heartbeatInterval) }
-    private var probation: Duration { .nanoseconds(options.probation) }
+    private var successionDelay: Duration { .nanoseconds(options.successionDelay) }
 
     init(_ options: EngineOptions) { self.options = options }
 
@@ -75,11 +75,11 @@ struct SuccessionPolicy {
         case .release:
             isYielding = true
             guard !expectsUpgradedQuorum(view) else { return nil }
-            unanswered[target.member.id, default: Backoff()].start(at: view.time, unit: probation)
+            unanswered[target.member.id, default: Backoff()].start(at: view.time, unit: successionDelay)
             reason = "it runs the established release, and this node does not"
         case .service:
             // Members that lag behind the same long command notice it, and get past it, at slightly different times.
-            guard age >= probation else { return nil }
+            guard age >= successionDelay else { return nil }
             reason = "this node does not serve, and that one does"
         case .space:
             // Identical disks fill and empty together, but members notice that seconds apart.
@@ -89,9 +89,9 @@ struct SuccessionPolicy {
         case .disk, .priority:
             // The next leader would send its own snapshot from the beginning, which only a slow disk is worth.
             let sendsSnapshot = view.peers.contains { $0.isReceivingSnapshot && $0.responds }
-            guard age >= probation, view.time >= backoff.end, view.isSettled, advantage == .disk || !sendsSnapshot
+            guard age >= successionDelay, view.time >= backoff.end, view.isSettled, advantage == .disk || !sendsSnapshot
             else { return nil }
-            backoff.start(at: view.time, unit: probation)
+            backoff.start(at: view.time, unit: successionDelay)
             let (here, there) = (own.writeTime / 1_000_000, other.writeTime / 1_000_000)
             reason =
                 advantage == .disk
@@ -152,7 +152,7 @@ struct SuccessionPolicy {
         }
         blockedSince = links.isEmpty ? nil : blockedSince ?? view.time
         // A peer still names a voter that has died for one deadline (H1).
-        guard let blockedSince, view.time - blockedSince >= probation + .nanoseconds(options.healthDeadline),
+        guard let blockedSince, view.time - blockedSince >= successionDelay + .nanoseconds(options.healthDeadline),
             view.time >= backoff.end
         else { return nil }
         backoff.start(at: view.time, unit: timeout)

@@ -8,18 +8,18 @@ import Synchronization
 final class SnapshotBuilder: Sendable {
     private let store: any SnapshotStore
     private let serialQueue: any SerialQueue
-    private let pulse: LivenessCounters
+    private let liveness: LivenessCounters
     private let throttle: SnapshotThrottle
     private let report: @Sendable (Mail) -> Void
     private let isCancelled = Atomic(false)
 
     init(
-        store: any SnapshotStore, serialQueue: any SerialQueue, pulse: LivenessCounters,
+        store: any SnapshotStore, serialQueue: any SerialQueue, liveness: LivenessCounters,
         throttle: SnapshotThrottle, report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
         self.serialQueue = serialQueue
-        self.pulse = pulse
+        self.liveness = liveness
         self.throttle = throttle
         self.report = report
     }
@@ -96,7 +96,7 @@ final class SnapshotBuilder: Sendable {
                 do {
                     // Called before each piece is read.
                     let isCancelled = {
-                        self.pulse.recovered()
+                        self.liveness.recovered()
                         return self.isCancelled.load(ordering: .relaxed)
                     }
                     try SnapshotBody.readState(snapshot, from: reader, isCancelled: isCancelled) {
@@ -115,7 +115,7 @@ final class SnapshotBuilder: Sendable {
     private func isIntact(_ snapshot: Snapshot, _ reader: any SnapshotReader) -> Bool {
         if isCancelled.load(ordering: .relaxed) { return false }
         do {
-            try snapshot.verify(reader) { pulse.recovered() }
+            try snapshot.verify(reader) { liveness.recovered() }
             return true
         } catch {
             return false

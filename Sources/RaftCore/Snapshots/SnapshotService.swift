@@ -33,7 +33,7 @@ final class SnapshotService {
     private let throttle = SnapshotThrottle()
     // Each worker is created on first use.
     private lazy var builder = store.map { [mailbox = host.mailbox] store in
-        SnapshotBuilder(store: store, serialQueue: makeQueue(), pulse: host.pulse, throttle: throttle) {
+        SnapshotBuilder(store: store, serialQueue: makeQueue(), liveness: host.liveness, throttle: throttle) {
             mailbox.post($0)
         }
     }

@@ -126,7 +126,7 @@ package final class DaemonNode: Service {
             options.clientAddresses = configuration.clientsAdvertise
             var startup = NodeStartup(node: configuration.id, clusterName: configuration.cluster, options: options)
             startup.tracer = tracer
-            startup.liveness = reporter.pulse
+            startup.liveness = reporter.liveness
             raft = try await Raft.start(
                 machine, startup, storage: storage, transport: transport.running(in: threads.environment))
         } catch {

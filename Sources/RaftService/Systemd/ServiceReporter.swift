@@ -29,7 +29,7 @@ package final class ServiceReporter: Sendable {
     /// recovery can take long.
     private static let timeoutExtension = 60 * second
 
-    package let pulse = LivenessCounters()
+    package let liveness = LivenessCounters()
     private let notifier: ServiceNotifier?
     private let watchdogInterval: UInt64?
     /// The timers of the node's service thread.
@@ -119,7 +119,7 @@ package final class ServiceReporter: Sendable {
 
     /// Asks for more time during startup, if the node has made progress since the last call.
     func extendTimeout() {
-        let steps = pulse.recovery &+ pulse.machine
+        let steps = liveness.recovery &+ liveness.machine
         let hasMoved: Bool? = state.withLock { state in
             guard state.phase == .starting else { return nil }
             defer { state.progress = steps }

@@ -77,7 +77,7 @@ struct NodeServiceTests {
                 try await withNode(directory, manager) { node in
                     try await until { gate.isHolding }
                     // The storage has reported progress.
-                    #expect(node.reporter.pulse.recovery > 0)
+                    #expect(node.reporter.liveness.recovery > 0)
                     node.reporter.extendTimeout()
                     try await manager.wait(for: "EXTEND_TIMEOUT_USEC=60000000")
                     try await manager.wait(for: "STATUS=reading and verifying its data: ")
