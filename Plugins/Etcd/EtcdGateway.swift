@@ -57,10 +57,10 @@ final class EtcdGateway: Gateway {
         try accept(channel, of: client).servesOnlyPages = true
     }
 
-    func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
+    func configureForRejection(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
         var client = GatewayClient(role: .read)
         client.meter = meter
-        try accept(channel, of: client).refusal = .etcd(.permissionDenied, "permission denied: \(reason)")
+        try accept(channel, of: client).rejection = .etcd(.permissionDenied, "permission denied: \(reason)")
     }
 
     @discardableResult

@@ -39,14 +39,14 @@ extension RaftModule {
             return EtcdGateway(node, options)
         }
         #else
-        @Sendable func refuse(_ context: ModuleContext) throws -> Never {
+        @Sendable func reject(_ context: ModuleContext) throws -> Never {
             throw context.error(
                 "listen",
                 "needs etcd's API, which this \(context.daemon) lacks: build it with --traits default,Etcd")
         }
         return .gateway(
-            "etcd", settings: settings, machine: KeyValueMachine.self, check: { try refuse($0) },
-            make: { context, _ in try refuse(context) }
+            "etcd", settings: settings, machine: KeyValueMachine.self, check: { try reject($0) },
+            make: { context, _ in try reject(context) }
         ).lacking(trait: "Etcd")
         #endif
     }

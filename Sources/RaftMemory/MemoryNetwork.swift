@@ -153,10 +153,10 @@ public final class MemoryNetwork: Sendable {
 
     /// Returns whether neither node objects to the other. Reports a rejection to the node that it is about.
     private func performHandshake(_ one: Station, _ other: Station) -> Bool {
-        let toOne = other.receiver.refusal(of: one.identity.member, processRun: one.receiver.processRun)
-        let toOther = one.receiver.refusal(of: other.identity.member, processRun: other.receiver.processRun)
-        if let toOne { one.receiver.refusedAsAmnesiac(by: other.identity.member.id, toOne) }
-        if let toOther { other.receiver.refusedAsAmnesiac(by: one.identity.member.id, toOther) }
+        let toOne = other.receiver.rejection(of: one.identity.member, processRun: one.receiver.processRun)
+        let toOther = one.receiver.rejection(of: other.identity.member, processRun: other.receiver.processRun)
+        if let toOne { one.receiver.rejectedAsAmnesiac(by: other.identity.member.id, toOne) }
+        if let toOther { other.receiver.rejectedAsAmnesiac(by: one.identity.member.id, toOther) }
         return toOne == nil && toOther == nil
     }
 

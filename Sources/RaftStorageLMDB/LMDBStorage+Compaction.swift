@@ -60,10 +60,12 @@ extension LMDBStorage {
             var allocated = DiskReserve(
                 descriptor: next.descriptor, fileSize: next.usedBytes, usedBytes: next.usedBytes)
             // On a disk that is nearly full, a quarter of the reserve is enough until the old file is gone.
-            let refusal = allocated.extend(
+            let errorNumber = allocated.extend(
                 to: next.usedBytes + reserve / 4, step: reserve, fault: options.faults?(.allocate),
                 growingBy: { options.space(around: next).available })
-            guard refusal == 0 else { throw StorageError(system: refusal, "allocate space in", directory.fresh) }
+            guard errorNumber == 0 else {
+                throw StorageError(system: errorNumber, "allocate space in", directory.fresh)
+            }
             try directory.checkThatInPlace(directory.environment, openAs: old.descriptor)
             try replaceEnvironment(with: next, log) {
                 try directory.rename(directory.fresh, to: directory.environment)

@@ -75,7 +75,7 @@ extension LMDBStorage {
         let used = environment.usedBytes
         let target = used + need + reserve
         var limit = options.maximumMapSize
-        let refusal = try disk.withLock { disk -> Int32 in
+        let errorNumber = try disk.withLock { disk -> Int32 in
             // A compaction has just replaced the file, and allocated space to the new one.
             guard disk.descriptor == environment.descriptor else { return 0 }
             let size = min(target, limit)
@@ -92,12 +92,14 @@ extension LMDBStorage {
                 limit = environment.mapSize
             }
         }
-        guard refusal != 0 || target > limit, let left = left() else { return CommitSpace() }
+        guard errorNumber != 0 || target > limit, let left = left() else { return CommitSpace() }
         // The file cannot grow, but free pages within it may be enough.
         let allocated = min(disk.withLock { $0.allocated }, limit)
         let free = try directory.translating { try environment.freeBytes() }
         guard max(0, allocated - used) + free >= need + left else {
-            guard refusal == 0 else { throw StorageError(system: refusal, "allocate space in", environment.path) }
+            guard errorNumber == 0 else {
+                throw StorageError(system: errorNumber, "allocate space in", environment.path)
+            }
             throw noMap ?? mapIsFull(environment)
         }
         // Half of what must remain stays in one piece.
@@ -131,10 +133,10 @@ extension LMDBStorage {
         // A copy, because commits take the lock. One that allocates the same space meanwhile does no harm.
         var copy = disk.withLock { $0 }
         guard target > copy.allocated, target + step <= options.maximumMapSize else { return }
-        let refusal = try copy.extend(to: target, step: step, fault: options.faults?(.allocate)) {
+        let errorNumber = try copy.extend(to: target, step: step, fault: options.faults?(.allocate)) {
             try allowedGrowth(of: environment, used: used, need: ahead) - max(2 * reserve, stateReserve)
         }
-        guard refusal == 0 else { return }
+        guard errorNumber == 0 else { return }
         disk.withLock { if copy.allocated > $0.allocated { $0 = copy } }
         guard target > environment.mapSize else { return }
         do {
@@ -169,12 +171,12 @@ extension LMDBStorage {
     /// - Throws: `full` if the system refuses the address space. The map then keeps its size.
     func grow(_ environment: LMDBEnvironment, to size: Int) throws {
         let size = min(size, options.maximumMapSize)
-        if let refusal = options.faults?(.map) ?? LMDBEnvironment.refusal(ofAddressSpace: size) {
+        if let code = options.faults?(.map) ?? LMDBEnvironment.mappingError(ofAddressSpace: size) {
             throw StorageError(
                 .full,
                 """
                 \(environment.path) needs \(size) bytes of address space, and the system refuses them: \
-                \(String(cString: strerror(refusal))) (error \(refusal)); raise the limit of the process (RLIMIT_AS)
+                \(String(cString: strerror(code))) (error \(code)); raise the limit of the process (RLIMIT_AS)
                 """)
         }
         try directory.translating { try environment.grow(to: size) }

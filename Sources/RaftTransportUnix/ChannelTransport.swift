@@ -97,7 +97,7 @@ package final class ChannelTransport: Transport {
         let handover = ChannelHandover(
             eventLoop: eventLoop,
             addHandler: { [connections] accepted in try connections.value.accept(accepted, on: address) },
-            reportForeignLoop: { [trace] error in trace.refusedConnection(error.message, from: nil) })
+            reportForeignLoop: { [trace] error in trace.rejectedConnection(error.message, from: nil) })
         let channel: any Channel
         do {
             channel = try await provider.listen(on: address, eventLoop: eventLoop) { handover.initialize($0) }

@@ -32,7 +32,7 @@ struct SocketChannels: ChannelProvider {
     func check(_ address: String) throws {
         let address = try RaftAddress(address)
         let isTCPAllowed = options.allowInsecureTCP || certificates != nil
-        if let refusal = InternetAddress.refusal(of: address, isTCPAllowed: isTCPAllowed) { throw refusal }
+        if let rejection = InternetAddress.rejection(of: address, isTCPAllowed: isTCPAllowed) { throw rejection }
     }
 
     /// Throws if the certificate is not the one of this node, which the other members expect.
@@ -55,7 +55,7 @@ struct SocketChannels: ChannelProvider {
         listener.fileMode = options.socketFileMode
         listener.inheritedDescriptor = options.inheritedDescriptors[address]
         return try await SocketListener.listen(
-            on: address, eventLoops: eventLoop, options: listener, refused: trace.refusedConnection,
+            on: address, eventLoops: eventLoop, options: listener, rejected: trace.rejectedConnection,
             initializer: initializer
         ).channel
     }

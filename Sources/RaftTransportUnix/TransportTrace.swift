@@ -13,7 +13,7 @@ final class TransportTrace: Sendable {
     let tracer: RaftTracer
     /// The events that were written already. Bounded: when it is full, it starts anew.
     private let written = Mutex<Set<String>>([])
-    private let refusals = Mutex(RefusalLimit())
+    private let rejections = Mutex(RejectionLogLimit())
 
     init(tracer: RaftTracer) { self.tracer = tracer }
 
@@ -51,43 +51,43 @@ final class TransportTrace: Sendable {
     }
 
     /// This node rejects the other one.
-    func refused(_ connection: PeerConnection, _ refusal: Refusal) {
-        if refusal.amnesiaClaim != nil {
-            guard isNew("amnesiac", about: 0, refusal.reason) else { return }
+    func rejected(_ connection: PeerConnection, _ rejection: HandshakeRejection) {
+        if rejection.amnesiaClaim != nil {
+            guard isNew("amnesiac", about: 0, rejection.reason) else { return }
             return tracer.error(
-                .peerAmnesiac, "a connection was refused: \(refusal.reason)", fields: [.reason(refusal.reason)])
+                .peerAmnesiac, "a connection was rejected: \(rejection.reason)", fields: [.reason(rejection.reason)])
         }
         switch connection.origin {
         case .outgoing(let id, let address):
-            guard isNew("refused", about: id, refusal.reason) else { return }
+            guard isNew("rejected", about: id, rejection.reason) else { return }
             let message =
-                refusal.code == .wrongNode
-                ? Self.wrongNode(refusal, expected: id, at: address)
-                : "node \(id) at \(address) was refused: \(refusal.reason)"
+                rejection.code == .wrongNode
+                ? Self.wrongNode(rejection, expected: id, at: address)
+                : "node \(id) at \(address) was rejected: \(rejection.reason)"
             tracer.warning(
-                .peerRefused, message, fields: [.peer(id.rawValue), .address(address), .reason(refusal.reason)])
+                .peerRejected, message, fields: [.peer(id.rawValue), .address(address), .reason(rejection.reason)])
         case .incoming(let address):
             let sender = connection.remoteHost
-            let message = "a connection to \(address)\(Self.source(0, at: sender)) was refused: \(refusal.reason)"
+            let message = "a connection to \(address)\(Self.source(0, at: sender)) was rejected: \(rejection.reason)"
             guard let line = admit(message, about: 0, from: sender) else { return }
-            tracer.warning(.peerRefused, line, fields: [.address(address), .reason(refusal.reason)])
+            tracer.warning(.peerRejected, line, fields: [.address(address), .reason(rejection.reason)])
         }
     }
 
     /// The other node rejects this one.
-    func refusedByPeer(_ id: NodeID, at address: String, refusal: Refusal) {
-        guard isNew("refused by peer", about: id, refusal.reason) else { return }
+    func rejectedByPeer(_ id: NodeID, at address: String, rejection: HandshakeRejection) {
+        guard isNew("rejected by peer", about: id, rejection.reason) else { return }
         let message =
-            refusal.node != 0 && refusal.node != id
-            ? "expected node \(id) at \(address), found node \(refusal.node)"
-            : "node \(id) at \(address) refused this node: “\(refusal.reason)”"
+            rejection.node != 0 && rejection.node != id
+            ? "expected node \(id) at \(address), found node \(rejection.node)"
+            : "node \(id) at \(address) rejected this node: “\(rejection.reason)”"
         tracer.warning(
-            .peerRefused, message, fields: [.peer(id.rawValue), .address(address), .reason(refusal.reason)])
+            .peerRejected, message, fields: [.peer(id.rawValue), .address(address), .reason(rejection.reason)])
     }
 
     /// A connection was rejected before its handshake, or its certificate has expired.
-    func refusedConnection(_ reason: String, from sender: String?) {
-        guard let line = admit("a connection was refused: \(reason)", about: 0, from: sender) else { return }
+    func rejectedConnection(_ reason: String, from sender: String?) {
+        guard let line = admit("a connection was rejected: \(reason)", about: 0, from: sender) else { return }
         tracer.warning(.handshakeFailed, line, fields: [.reason(reason)])
     }
 
@@ -121,9 +121,9 @@ final class TransportTrace: Sendable {
             fields: [.peer(envelope.to.id.rawValue), .bytes(UInt64(size))])
     }
 
-    private static func wrongNode(_ refusal: Refusal, expected id: NodeID, at address: String) -> String {
-        refusal.node != 0 && refusal.node != id
-            ? "expected node \(id) at \(address), found node \(refusal.node)" : "at \(address): \(refusal.reason)"
+    private static func wrongNode(_ rejection: HandshakeRejection, expected id: NodeID, at address: String) -> String {
+        rejection.node != 0 && rejection.node != id
+            ? "expected node \(id) at \(address), found node \(rejection.node)" : "at \(address): \(rejection.reason)"
     }
 
     /// Returns words such as “ from node 2 at 10.0.0.2”, without the parts that are unknown.
@@ -137,7 +137,7 @@ final class TransportTrace: Sendable {
     private func admit(_ message: String, about id: NodeID, from sender: String?) -> String? {
         let text = "\(id) \(message)"
         guard !written.withLock({ $0.contains(text) }),
-            let unlogged = refusals.withLock({ $0.next(message, from: sender) }), insert(text)
+            let unlogged = rejections.withLock({ $0.next(message, from: sender) }), insert(text)
         else { return nil }
         return unlogged == 0 ? message : "\(message) (\(unlogged) earlier connections were not logged)"
     }

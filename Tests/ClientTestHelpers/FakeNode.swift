@@ -56,7 +56,7 @@ final class FakeNode: Sendable {
         options.allowInsecureTCP = true
         let listener = try await SocketListener.listen(
             on: address, eventLoops: MultiThreadedEventLoopGroup.singleton.next(), options: options,
-            refused: { _, _ in },
+            rejected: { _, _ in },
             initializer: { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let position = min(log.connections.withLock { $0 }, identity.count - 1)
@@ -78,7 +78,7 @@ final class FakeNode: Sendable {
         options.allowInsecureTCP = true
         let listener = try await SocketListener.listen(
             on: address, eventLoops: MultiThreadedEventLoopGroup.singleton.next(), options: options,
-            refused: { _, _ in }, initializer: { $0.eventLoop.makeSucceededVoidFuture() })
+            rejected: { _, _ in }, initializer: { $0.eventLoop.makeSucceededVoidFuture() })
         return FakeNode(address: address, listener: listener, log: RequestLog())
     }
 

@@ -16,10 +16,10 @@ final class SessionHarness {
     let loop: EmbeddedEventLoop
     let sink = MemorySink()
 
-    /// - Parameter refusal: Returns why the owner of a certificate may not be a client, or nil.
+    /// - Parameter rejection: Returns why the owner of a certificate may not be a client, or nil.
     init(
         limits: ClientLimits = ClientLimits(), echo: Bool = false,
-        refusal: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
+        rejection: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
     ) {
         service = FakeService(echo: echo)
         loop = EmbeddedEventLoop()
@@ -28,7 +28,7 @@ final class SessionHarness {
         let listener = Listener(limits.listenerOptions(certificates: nil, tracer: tracer, tally: tally), on: loop)
         hub = ClientConnections(
             service: service, listener: listener, limits: limits, eventLoop: loop, tracer: tracer, tally: tally,
-            executor: LoopExecutor(loop), refusal: refusal)
+            executor: LoopExecutor(loop), rejection: rejection)
     }
 
     /// Returns a new connection.

@@ -285,6 +285,6 @@ struct FollowingTests {
         #expect(engine.engine.membership.isEmpty)
         for _ in 0..<10 { #expect(engine.deadline().isEmpty) }
         #expect(engine.engine.role == .follower)
-        #expect(engine.propose([[1]]).refusal == .notFormed)
+        #expect(engine.propose([[1]]).rejection == .notFormed)
     }
 }

@@ -294,7 +294,7 @@ struct LeadingTests {
         leader.persist()
         leader.receive(leader.matched(3, by: 2), from: 2)
         let small = leader.propose([[UInt8]](repeating: [1], count: 10))
-        #expect(small.count == 6 && small.refusal == .overloaded)
+        #expect(small.count == 6 && small.rejection == .overloaded)
     }
 
     @Test("Entries that are no longer in memory are read from storage, and late results are ignored (P3, P4)")

@@ -64,7 +64,7 @@ struct LogTimeTests {
         leader.lead(with: [])
         leader.step(.applied(through: leader.engine.log.last.index))
         leader.propose([[1]])
-        leader.refuse()
+        leader.rejectWrite()
         #expect(Self.count(&leader, heartbeats: 200) <= 50)
     }
 

@@ -114,7 +114,7 @@ struct VotingTests {
     }
 
     @Test("A refused pre-vote carries the voter's term, and the candidate adopts it (V6)")
-    func refusalTeachesTheTerm() throws {
+    func rejectionTeachesTheTerm() throws {
         var voter = try TestEngine(2, term: 9)
         var candidate = try TestEngine()
         candidate.deadline()

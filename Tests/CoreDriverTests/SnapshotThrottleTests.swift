@@ -126,7 +126,7 @@ struct SnapshotThrottleTests {
         #expect(grown.engine.snapshotUrgency == .urgent)
         node.receive(node.append(1, after: TestEngine.id(3, 1), [1], sequence: 2))
         #expect(node.engine.snapshotUrgency == .routine)
-        node.refuse()
+        node.rejectWrite()
         #expect(node.engine.snapshotUrgency == .urgent)
     }
 

@@ -12,7 +12,7 @@ struct DiskFullTests {
         follower.receive(follower.heartbeat(2))
         follower.persist()
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2]))
-        follower.refuse()
+        follower.rejectWrite()
         return follower
     }
 
@@ -24,7 +24,7 @@ struct DiskFullTests {
         leader.step(.applied(through: 2))
         leader.propose([[1]])
         for peer in peersLackSpace { leader.full(2, at: peer) }
-        let effects = leader.refuse()
+        let effects = leader.rejectWrite()
         return (leader, effects)
     }
 
@@ -36,7 +36,7 @@ struct DiskFullTests {
         follower.receive(follower.heartbeat(2))
         follower.persist()
         #expect(follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2])).appendReplies.isEmpty)
-        let replies = follower.refuse().appendReplies
+        let replies = follower.rejectWrite().appendReplies
         #expect(replies.map(\.outcome) == [.matched(1)] && replies.map(\.isDiskFull) == [true])
         #expect(follower.receive(follower.heartbeat(2)).heartbeatReplies.map(\.isDiskFull) == [true])
     }
@@ -122,7 +122,7 @@ struct DiskFullTests {
         var follower = try TestEngine(log: [1, 1, 1], commit: 4)
         follower.engine.snapshots.newest = snapshot(at: 3)
         follower.receive(follower.append(1, after: TestEngine.id(4, 1), [1]))
-        #expect(follower.refuse().writes.map(\.purgeThrough) == [TestEngine.id(3, 1)])
+        #expect(follower.rejectWrite().writes.map(\.purgeThrough) == [TestEngine.id(3, 1)])
         let taking = try #require(follower.engine.snapshots.taking)
         #expect(taking.last == TestEngine.id(4, 1))
         let first = follower.untilProbed()
@@ -138,7 +138,7 @@ struct DiskFullTests {
     func snapshotAgain() throws {
         var follower = try TestEngine(log: [1, 1, 1], commit: 4)
         follower.receive(follower.append(1, after: TestEngine.id(4, 1), [1]))
-        follower.refuse()
+        follower.rejectWrite()
         let taking = try #require(follower.engine.snapshots.taking)
         follower.step(.snapshotTaken(taking.order, .failed("no space")))
         #expect(follower.engine.snapshots.taking == nil)
@@ -151,7 +151,7 @@ struct DiskFullTests {
         var follower = try fullFollower()
         let first = follower.untilProbed()
         follower.step(.diskProbed(hasSpace: true))
-        follower.refuse()
+        follower.rejectWrite()
         #expect(follower.engine.logSpace.isFull && follower.untilProbed() > first)
         follower.step(.diskProbed(hasSpace: true))
         follower.persist()
@@ -176,7 +176,7 @@ struct DiskFullTests {
         #expect(effects.timeoutNows.isEmpty && leader.engine.role == .leader)
         let proposal = leader.propose([[2]])
         effects = proposal.effects
-        #expect(proposal.refusal == .logFull && effects.writes.isEmpty)
+        #expect(proposal.rejection == .logFull && effects.writes.isEmpty)
         #expect(ClusterSpace.fullDisks(leader.engine) == [1, 2, 3])
         leader.step(.readRequested(ReadID(rawValue: 1)))
         var answered: [ReadID] = []
@@ -279,9 +279,9 @@ struct DiskFullTests {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
         leader.full(2, at: 2)
-        #expect(leader.propose([[1]]).refusal == nil)
+        #expect(leader.propose([[1]]).rejection == nil)
         leader.full(2, at: 3)
-        #expect(leader.propose([[1]]).refusal == .logFull)
+        #expect(leader.propose([[1]]).rejection == .logFull)
         #expect(ClusterSpace.fullDisks(leader.engine) == [2, 3])
     }
 

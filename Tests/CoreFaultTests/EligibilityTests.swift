@@ -83,7 +83,7 @@ struct EligibilityTests {
         case .fullDisk, .stalledDisk:
             node.receive(node.append(2, after: node.engine.log.last, [2]), from: 1)
             if fault == .fullDisk {
-                node.refuse()
+                node.rejectWrite()
             } else {
                 node.now = node.now + 2 * node.engine.options.diskStall
             }

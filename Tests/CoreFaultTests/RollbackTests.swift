@@ -191,7 +191,7 @@ struct RollbackTests {
     {
         let bench = try DriverBench(membership, options: options)
         bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
-        bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older", canReadmit: true))
+        bench.driver.host.rejectedAsAmnesiac(by: 2, AmnesiaClaim("older", canReadmit: true))
         bench.settle()
         let incarnation = try durableState(of: bench).member.incarnation
         return bench.failures.errors.map(\.code) == [.amnesiac] && incarnation > TestEngine.member(1).incarnation
@@ -213,7 +213,7 @@ struct RollbackTests {
         let bench = try DriverBench(membership)
         bench.driver.host.reached(former, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
         let older = ProcessRun(startCounter: 3, nonce: 2, term: 1)
-        #expect(bench.driver.host.refusal(of: former, processRun: older) == nil)
+        #expect(bench.driver.host.rejection(of: former, processRun: older) == nil)
     }
 
     /// Returns the answer of node 1 to node 2, which repeats a start counter.
@@ -224,7 +224,7 @@ struct RollbackTests {
         let peer = TestEngine.member(2)
         bench.driver.host.reached(peer, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
         if hasLeader { bench.hear() }
-        return bench.driver.host.refusal(of: peer, processRun: ProcessRun(startCounter: 4, nonce: 2, term: 1))
+        return bench.driver.host.rejection(of: peer, processRun: ProcessRun(startCounter: 4, nonce: 2, term: 1))
     }
 
     @Test(
@@ -247,7 +247,7 @@ struct RollbackTests {
         let runs = PeerRuns(own: .unknown)
         runs.show(TestEngine.membership(voters, learners: voters == [1] ? [2] : []))
         runs.remember(TestEngine.member(1), ProcessRun(startCounter: restored.startCounter + 1, nonce: 1, term: 2))
-        #expect(runs.refusal(of: TestEngine.member(1), restored) != nil)
+        #expect(runs.rejection(of: TestEngine.member(1), restored) != nil)
     }
 
     @Test("A node knows that a member runs for as long as handshakes with it are rejected (M10)")
@@ -255,8 +255,8 @@ struct RollbackTests {
         let bench = try DriverBench(TestEngine.three)
         let host = bench.driver.host
         host.reached(TestEngine.member(2), processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
-        _ = host.refusal(of: TestEngine.member(2), processRun: ProcessRun(startCounter: 3, nonce: 2, term: 1))
-        host.refusedAsAmnesiac(by: 3, AmnesiaClaim("older"))
+        _ = host.rejection(of: TestEngine.member(2), processRun: ProcessRun(startCounter: 3, nonce: 2, term: 1))
+        host.rejectedAsAmnesiac(by: 3, AmnesiaClaim("older"))
         bench.settle()
         let now = bench.environment.now()
         #expect(host.recentRejections(bench.engine, at: now).of == [2])

@@ -147,7 +147,7 @@ struct DepartureTests {
             let asked = node.deadline()
             #expect(asked.messages.isEmpty && node.engine.role == .follower)
         }
-        #expect(node.propose([[1]]).refusal == .removed)
+        #expect(node.propose([[1]]).rejection == .removed)
     }
 
     @Test("A candidate that its configuration omits does not count its own pre-vote (V7, V12)")

@@ -105,7 +105,7 @@ struct SplitBrainTests {
         node.receive(FormationTests.answer(node, Self.other), from: 6)
         for _ in 0..<5 { node.deadline() }
         #expect(node.engine.role == .follower && node.writes.isEmpty && !node.engine.hasCaughtUp)
-        #expect(node.propose([[1]]).refusal == .notFormed)
+        #expect(node.propose([[1]]).rejection == .notFormed)
         #expect(try TestEngine(disk: node.disk).engine.isRestorePending)
 
         // A peer with the identity of this cluster is no obstacle.

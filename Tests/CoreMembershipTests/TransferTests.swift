@@ -28,10 +28,10 @@ struct TransferTests {
         var leader = try TestEngine.leader()
         #expect(leader.transfer(to: 3).timeoutNows.isEmpty)
         // While the leader searches for the last common entry, it accepts proposals.
-        #expect(leader.propose([[1]]).refusal == nil)
+        #expect(leader.propose([[1]]).rejection == nil)
         let fenced = leader.receive(leader.matched(1, by: 3), from: 3)
         #expect(leader.engine.leaderTransfer?.blocksProposals == true && fenced.timeoutNows.isEmpty)
-        #expect(leader.propose([[2]]).refusal == .transferring)
+        #expect(leader.propose([[2]]).rejection == .transferring)
         leader.persist()
         #expect(leader.acknowledge(2).timeoutNows.isEmpty)
         #expect(
@@ -42,7 +42,7 @@ struct TransferTests {
     func fenceIsLifted() throws {
         var leader = try TestEngine.leader()
         leader.transfer(to: 2)
-        #expect(leader.propose([[1]]).refusal != nil)
+        #expect(leader.propose([[1]]).rejection != nil)
         let start = leader.now
         var outcomes: [CallOutcome] = []
         while outcomes.isEmpty, leader.now < start + 1_000_000_000 { outcomes += leader.beat([2, 3]).outcomes }

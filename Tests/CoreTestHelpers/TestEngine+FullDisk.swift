@@ -5,7 +5,7 @@ import RaftMembership
 extension TestEngine {
     /// Refuses all writes of entries that are under way, because the disk is full.
     @discardableResult
-    mutating func refuse() -> Effects {
+    mutating func rejectWrite() -> Effects {
         let ids = writes.filter { !$0.batch.entries.isEmpty }.map(\.id)
         writes.removeAll { ids.contains($0.id) }
         return step(.writesRejected(ids, "no space left on device"))

@@ -126,7 +126,7 @@ struct TestEngine {
 
     /// Proposes commands, and returns how many were accepted, why the others were not, and the effects.
     @discardableResult
-    mutating func propose(_ commands: [[UInt8]]) -> (count: Int, refusal: Admission.Reason?, effects: Effects) {
+    mutating func propose(_ commands: [[UInt8]]) -> (count: Int, rejection: Admission.Reason?, effects: Effects) {
         let (count, refusal) = Admission.propose(commands, to: &engine, at: now)
         return (count, refusal, drainEffects())
     }

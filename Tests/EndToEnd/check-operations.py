@@ -99,7 +99,7 @@ def scanner():
             link.sendall(os.urandom(3) + b"\x7f" + bytes(96))  # A length above every limit.
             link.recv(4096)
 
-    ports = {"raft.frame.rejected": next(ADDRESSES), "raft.client.refused": next(ADDRESSES)}
+    ports = {"raft.frame.rejected": next(ADDRESSES), "raft.client.rejected": next(ADDRESSES)}
     peer, client = ports.values()
     cluster = Single({"members": [f"1=tcp:{peer}"], "transport.unix.allowInsecureTCP": True})
     cluster.settings["clients"] = {"listen": [f"tcp:{client}", f"unix:{cluster.client_socket(1)}"], "allowInsecureTCP": True}

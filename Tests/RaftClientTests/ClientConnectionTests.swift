@@ -197,7 +197,7 @@ struct ClientConnectionTests {
     }
 
     @Test("If a node answers the hello with a goodbye, the error has its reason")
-    func turnedAway() throws {
+    func countRejectedConnection() throws {
         let harness = try Harness()
         try harness.receive { ClientFrameEncoder.append(Goodbye(.overloaded, "full"), to: &$0) }
         #expect(harness.failure?.code == .overloaded)

@@ -59,13 +59,13 @@ struct CertificatePathTests {
 
     /// Connects member 2 to a server.
     /// - Parameter whileOpen: Makes the server end the connection. If it is nil, the client ends it.
-    /// - Returns: The reasons why the server has refused or ended the connection.
+    /// - Returns: The reasons why the server has rejected or ended the connection.
     private func connect(to server: Certificates, whileOpen: (() -> Void)? = nil) async throws -> [String] {
         let client = try Certificates(files(2))
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let verified = eventLoop.makePromise(of: Void.self)
         let log = HandshakeTests.Log()
-        let listener = TLSListener(server, admit: { _ in nil }, refused: { reason, _ in log.add(reason) })
+        let listener = TLSListener(server, admit: { _ in nil }, rejected: { reason, _ in log.add(reason) })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.closeFuture.whenComplete { _ in verified.fail(ChannelError.eof) }
             return channel.eventLoop.makeCompletedFuture {
@@ -116,7 +116,7 @@ struct CertificatePathTests {
     }
 
     @Test(
-        "A certificate works that BoringSSL verifies, even if swift-certificates would refuse it",
+        "A certificate works that BoringSSL verifies, even if swift-certificates would reject it",
         arguments: [
             ("-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest", ""),
             // The default CA:false is spelled out, and the key usage has bits of padding that are not marked as such.
@@ -249,9 +249,9 @@ struct CertificatePathTests {
     ]
 
     @Test(
-        "Check, start and reload refuse files that cannot complete a handshake, and name the cause",
+        "Check, start and reload reject files that cannot complete a handshake, and name the cause",
         arguments: faults)
-    func refused(fault: Fault) throws {
+    func rejected(fault: Fault) throws {
         let running = try start()
         try fault.make(test)
         var errors = [
@@ -268,7 +268,7 @@ struct CertificatePathTests {
         for error in errors { #expect(error?.message.contains(fault.testDescription) == true, "\(error as Any)") }
     }
 
-    @Test("A required policy in the certificate of the other end is refused, and does not end the process")
+    @Test("A required policy in the certificate of the other end is rejected, and does not end the process")
     func policy() async throws {
         let server = try start()
         try test.issue(
@@ -300,7 +300,7 @@ struct CertificatePathTests {
         }
     }
 
-    @Test("An expired authority is named in the refusal, wherever it is (N3)", arguments: ["root", "middle"])
+    @Test("An expired authority is named in the rejection, wherever it is (N3)", arguments: ["root", "middle"])
     func expiredAtPeer(trusted: String) async throws {
         try test.issueAuthority("middle", signer: "root", until: "20210101")
         try test.issueAuthority("other")
@@ -367,7 +367,7 @@ struct CertificatePathTests {
     // MARK: Revoked keys
 
     @Test(
-        "A revoked key ends open connections at once, and is refused also in a renewed certificate (N3)",
+        "A revoked key ends open connections at once, and is rejected also in a renewed certificate (N3)",
         arguments: ["member-2", "middle"])
     func revoked(name: String) async throws {
         try test.issueAuthority("middle", signer: "root")

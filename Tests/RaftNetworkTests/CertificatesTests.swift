@@ -41,7 +41,7 @@ struct CertificatesTests {
         #expect(nameless.contains("URI:raft://CLUSTER/members/1"))
     }
 
-    @Test("The certificate of another node is refused, and the error names both nodes (N3)")
+    @Test("The certificate of another node is rejected, and the error names both nodes (N3)")
     func owner() throws {
         let loaded = try Certificates(files())
         #expect(loaded.identity == .member(1, cluster: "demo"))
@@ -67,23 +67,23 @@ struct CertificatesTests {
         #expect(sink.events(of: .certificatesReplaced).count == 1)
     }
 
-    @Test("A certificate that others would refuse does not replace one that works, and is reported once")
+    @Test("A certificate that others would reject does not replace one that works, and is reported once")
     func uselessRenewal() throws {
         let sink = MemorySink(capacity: 64)
         let loaded = try Certificates(files(), tracer: RaftTracer(sink: sink, level: .info))
-        func refusal() -> String {
+        func rejection() -> String {
             for _ in 1...2 { loaded.look() }
             return sink.events(of: .certificatesRejected).last?.message ?? ""
         }
         let uri = "raft://demo/members/1"
         try certificates.issue("member-1", uri: uri, usage: "serverAuth")
-        #expect(refusal().contains("which lacks the extended key usage clientAuth"))
+        #expect(rejection().contains("which lacks the extended key usage clientAuth"))
         try certificates.issue("member-1", uri: uri, until: "20210101")
-        #expect(refusal().contains("members/1, which expired on 2021-01-01"))
+        #expect(rejection().contains("members/1, which expired on 2021-01-01"))
         try certificates.issue("member-1", uri: uri, from: "20980101")
-        #expect(refusal().contains("members/1, which is not valid before 2098-01-01"))
+        #expect(rejection().contains("members/1, which is not valid before 2098-01-01"))
         try certificates.issue("member-1", uri: uri, signer: "member-2")
-        #expect(refusal().contains("which no authority in"))
+        #expect(rejection().contains("which no authority in"))
         #expect(sink.events(of: .certificatesRejected).count == 4 && sink.events(of: .certificatesReplaced).isEmpty)
         try certificates.issue("member-1", uri: uri)
         loaded.look()

@@ -127,7 +127,7 @@ struct DaemonTLSTests {
     }
 
     @Test("If only one end has certificates, or an unknown authority signed them, the client's error says so")
-    func refused() async throws {
+    func rejected() async throws {
         let files = try await Files()
         func message(_ owner: String?, of certificates: TestCertificates? = nil) async throws -> String {
             // The error of a single attempt does not depend on the time.
@@ -154,7 +154,7 @@ struct DaemonTLSTests {
         _ = try await client.propose(Self.command)
         _ = try TestCertificates(in: files.directory.path + "/tls")
         let configuration = try files.configuration(["tls.maximumAge=10s"])
-        #expect(node.reload { configuration }.refusal == nil)
+        #expect(node.reload { configuration }.rejection == nil)
         while try await client.metricsText().contains("\nraft_client_connections_accepted_total 1\n") {
             _ = try await client.propose(Self.command)
         }
@@ -163,7 +163,7 @@ struct DaemonTLSTests {
     }
 
     @Test("If new files cannot be used, a reload says why, and the node goes on with the old certificates")
-    func refusedRenewal() async throws {
+    func rejectedRenewal() async throws {
         let files = try await Files()
         let sink = MemorySink()
         let node = try await files.startNode(tracer: RaftTracer(sink: sink, level: .info))
@@ -205,7 +205,7 @@ struct DaemonTLSTests {
         let files = try await Files()
         let one = try await files.start(try files.configuration())
         let client = try files.client("member-2")
-        func refusal() async -> String {
+        func rejection() async -> String {
             let error = await #expect(throws: RaftError.self) { try await client.status() }
             return error?.message ?? ""
         }
@@ -214,7 +214,7 @@ struct DaemonTLSTests {
         // This node knows no members yet.
         #expect(try await client.status().cluster == nil)
         try await files.form(one)
-        #expect(await refusal().contains(reason))
+        #expect(await rejection().contains(reason))
 
         let socket = "unix:\(files.directory.path)/second.sock"
         let two = try await files.start(
@@ -232,7 +232,7 @@ struct DaemonTLSTests {
         #expect(files.canReadMetrics("member-2"))
 
         try await one.raft.change([.remove(2)])
-        #expect(await refusal().contains(reason))
+        #expect(await rejection().contains(reason))
         #expect(!files.canReadMetrics("member-2"))
         await client.close()
         for node in [one, two] { await node.shutdown() }
@@ -323,7 +323,7 @@ struct DaemonTLSTests {
         let setting = "tls.revokedKeys=\(try files.certificates.fingerprint("middle"))"
         node.reload { try files.configuration([setting]) }
         #expect(
-            await eventually { sink.events(of: .clientRefused).contains { $0.message.contains("revoked key") } })
+            await eventually { sink.events(of: .clientRejected).contains { $0.message.contains("revoked key") } })
         await node.shutdown()
     }
 

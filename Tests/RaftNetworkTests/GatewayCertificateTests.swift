@@ -12,14 +12,14 @@ import Testing
 
 @Suite("A gateway with certificates of its own", .timeLimit(.minutes(2)))
 struct GatewayCertificateTests {
-    /// Sends a first line with the client's role and name, or with the reason for its refusal, and echoes.
+    /// Sends a first line with the client's role and name, or with the reason for its rejection, and echoes.
     private struct Echo: Gateway {
         func configure(_ channel: any Channel, for client: GatewayClient) throws {
             let banner = "\(client.role) \(client.commonName ?? "-")"
             try channel.pipeline.syncOperations.addHandler(EchoHandler(banner: banner))
         }
 
-        func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
+        func configureForRejection(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
             try channel.pipeline.syncOperations.addHandler(EchoHandler(banner: reason))
         }
     }
@@ -116,7 +116,7 @@ struct GatewayCertificateTests {
 
     private func banner(_ name: String?) async throws -> String { try await connect(name).next() ?? "closed" }
 
-    private func logs(_ text: String, as kind: EventKind = .clientRefused) async -> Bool {
+    private func logs(_ text: String, as kind: EventKind = .clientRejected) async -> Bool {
         await eventually { sink.events(of: kind).contains { $0.message.contains(text) } }
     }
 
@@ -175,7 +175,7 @@ struct GatewayCertificateTests {
         }
     }
 
-    @Test("A web page without a certificate is refused, also with TLS (N3)")
+    @Test("A web page without a certificate is rejected, also with TLS (N3)")
     func webPage() async throws {
         try await run(["gateways.echo.tls.clientCertificates=none", "gateways.echo.defaultRole=write"]) { _ in
             let browser = try await connect(nil)

@@ -91,7 +91,7 @@ struct GatewayTLSTests {
         }
     }
 
-    private var refusals: String { sink.events(of: .clientRefused).map(\.message).joined(separator: "\n") }
+    private var rejections: String { sink.events(of: .clientRejected).map(\.message).joined(separator: "\n") }
 
     @Test("With TLS, a request with an Origin reaches the gateway")
     func origin() async throws {
@@ -147,7 +147,7 @@ struct GatewayTLSTests {
             clear.send("GET / HTTP/1.1")
             #expect(await clear.next() == nil)
         }
-        #expect(sink.events(of: .clientRefused).count == 2, "\(refusals)")
+        #expect(sink.events(of: .clientRejected).count == 2, "\(rejections)")
     }
 
     @Test("With allowInsecureTCP, the gateway is in clear text although the node has certificates")
@@ -159,7 +159,7 @@ struct GatewayTLSTests {
         }
     }
 
-    @Test("A default role that is set applies in clear text too, and HTTP/1 learns why it is refused (N3)")
+    @Test("A default role that is set applies in clear text too, and HTTP/1 learns why it is rejected (N3)")
     func defaultRoleInClearText() async throws {
         try await run(["gateways.echo.allowInsecureTCP=true", "gateways.echo.defaultRole=none"]) { _ in
             let clear = try await LineConnection(to: SocketAddress(ipAddress: "127.0.0.1", port: port))
@@ -191,7 +191,7 @@ struct GatewayTLSTests {
             let old = try await connect("client-write", offering: ["h2"])
             #expect(await old.next() == "write h2")
             _ = try TestCertificates(in: directory.path + "/tls", hosts: "new.example.org")
-            #expect(node.reload { try configuration(["tls.maximumAge=8s"]) }.refusal == nil)
+            #expect(node.reload { try configuration(["tls.maximumAge=8s"]) }.rejection == nil)
             let new = try await connect("client-write", offering: ["h2"], host: "new.example.org")
             #expect(await new.next() == "write h2")
             #expect(await old.next() == "goodbye")
@@ -208,7 +208,7 @@ struct GatewayTLSTests {
             #expect(await [client.next(), member.next()] == ["write none", "operate none"])
             let leaf = try NIOSSLCertificate.fromPEMFile(certificates.path("client-write.pem"))[0]
             let key = CertificateFields(leaf).fingerprint
-            #expect(node.reload { try configuration(["tls.revokedKeys=\(key)"]) }.refusal == nil)
+            #expect(node.reload { try configuration(["tls.revokedKeys=\(key)"]) }.rejection == nil)
             #expect(await client.next() == nil)
             #expect(try await connect("client-write").next() == nil)
 
@@ -218,7 +218,7 @@ struct GatewayTLSTests {
             member.send("hello")
             #expect(await member.next() == nil)
             #expect(try await connect("member-2").next() == nil)
-            #expect(refusals.contains("node 2 is not a member of the cluster"))
+            #expect(rejections.contains("node 2 is not a member of the cluster"))
         }
     }
 }

@@ -82,7 +82,7 @@ struct HandshakeTests {
         let listener = TLSListener(
             server, timeout: timeout,
             admit: { $0.role < .write ? "it needs the role write" : nil },
-            refused: { reason, _ in atServer.add(reason) })
+            rejected: { reason, _ in atServer.add(reason) })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.closeFuture.cascade(to: ended)
             return channel.eventLoop.makeCompletedFuture {
@@ -147,14 +147,14 @@ struct HandshakeTests {
             atServer: "has the certificate of raft://demo/clients/read: it needs the role write"),
     ]
 
-    @Test("A wrong certificate of a client is refused, and both ends say why (N3)", arguments: wrongCertificates)
+    @Test("A wrong certificate of a client is rejected, and both ends say why (N3)", arguments: wrongCertificates)
     func wrong(sample: Wrong) async throws {
         let logs = try await meet(try Certificates(Self.files(test, sample.make(test))))
         #expect(logs.server.count == 1 && logs.server[0].contains(sample.atServer), "\(logs.server)")
-        #expect(logs.client.last?.contains("refuse") == true, "\(logs.client)")
+        #expect(logs.client.last?.contains("reject") == true, "\(logs.client)")
     }
 
-    @Test("A certificate of another cluster is refused, although the authority is the same (N3)")
+    @Test("A certificate of another cluster is rejected, although the authority is the same (N3)")
     func otherCluster() async throws {
         try test.issue("member-2", uri: "raft://other/members/2")
         // The client is the first to learn it.
@@ -166,18 +166,18 @@ struct HandshakeTests {
         #expect(!logs.server.contains("hello") && !logs.server.contains("raft://other/members/2"))
     }
 
-    @Test("A certificate of an unknown authority is refused at both ends (N3)")
+    @Test("A certificate of an unknown authority is rejected at both ends (N3)")
     func foreign() async throws {
         let other = try TemporaryDirectory()
         var files = Self.files(try TestCertificates(in: other.path, cluster: "demo", members: [2]), "member-2")
-        // The client refuses the server first.
+        // The client rejects the server first.
         var logs = try await meet(try Certificates(files))
         #expect(logs.client.contains { $0.contains("members/1, which no authority in \(files.authorities) has") })
-        #expect(logs.server.contains { $0.contains("refuses the certificate of raft://demo/members/1") })
+        #expect(logs.server.contains { $0.contains("rejects the certificate of raft://demo/members/1") })
         files.authorities = test.path("authorities.pem")
         logs = try await meet(try Certificates(files))
         #expect(logs.server.contains { $0.contains("members/2, which no authority in \(files.authorities) has") })
-        #expect(logs.client.contains { $0.contains("refuse") })
+        #expect(logs.client.contains { $0.contains("reject") })
     }
 
     /// Connects with a program that checks no owner, and sends “attack” as soon as TLS has begun.
@@ -201,7 +201,7 @@ struct HandshakeTests {
         }.server
     }
 
-    @Test("A client without a certificate is refused (N3)")
+    @Test("A client without a certificate is rejected (N3)")
     func missing() async throws {
         let lines = try await attack(with: nil)
         #expect(lines.count == 1 && lines[0].hasPrefix("127.0.0.1 has no certificate: give it one"), "\(lines)")
@@ -243,7 +243,7 @@ struct HandshakeTests {
             }, atServer: "has the certificate of raft://demo/members/2, which no authority in"),
     ]
 
-    @Test("A forged certificate is refused, and nothing of its connection is read (N3)", arguments: forgeries)
+    @Test("A forged certificate is rejected, and nothing of its connection is read (N3)", arguments: forgeries)
     func forged(sample: Wrong) async throws {
         let lines = try await attack(with: sample.make(test))
         #expect(lines.count == 1 && lines[0].contains(sample.atServer), "\(lines)")
@@ -257,7 +257,7 @@ struct HandshakeTests {
         #expect(logs.server == ["raft://demo/members/2", "hello"])
     }
 
-    @Test("An older version of TLS is refused")
+    @Test("An older version of TLS is rejected")
     func oldVersion() async throws {
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.maximumTLSVersion = .tlsv12
@@ -321,7 +321,7 @@ struct HandshakeTests {
         let log = Log()
         let listener = TLSListener(
             server, maximumHandshakes: 3, timeout: .seconds(3600), admit: { _ in nil },
-            refused: { reason, _ in log.add(reason) })
+            rejected: { reason, _ in log.add(reason) })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture { try listener.secure(channel) }
         }.bind(host: "127.0.0.1", port: 0).get()
@@ -338,7 +338,7 @@ struct HandshakeTests {
     @Test("Silent connections do not evict one whose handshake has begun")
     func silentFirst() throws {
         let loop = EmbeddedEventLoop()
-        let listener = TLSListener(server, maximumHandshakes: 3, admit: { _ in nil }, refused: { _, _ in })
+        let listener = TLSListener(server, maximumHandshakes: 3, admit: { _ in nil }, rejected: { _, _ in })
         let channels = (0..<5).map { _ in EmbeddedChannel(loop: loop) }
         for channel in channels {
             try listener.secure(channel)
@@ -359,7 +359,7 @@ struct HandshakeTests {
         options.maximumConnections = 12
         let socket = try await SocketListener.listen(
             on: RaftAddress("tcp:127.0.0.1:0"), eventLoops: eventLoop, options: options,
-            refused: { reason, _ in log.add(reason) },
+            rejected: { reason, _ in log.add(reason) },
             initializer: { $0.eventLoop.makeSucceededVoidFuture() })
         let port = try #require(socket.address.port)
         var clients: [any Channel] = []
@@ -397,7 +397,7 @@ struct HandshakeTests {
     func replaced() async throws {
         let own = try Certificates(Self.files(test, "member-2"), maximumAge: .seconds(5))
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-        let listener = TLSListener(server, admit: { _ in nil }, refused: { _, _ in })
+        let listener = TLSListener(server, admit: { _ in nil }, rejected: { _, _ in })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture { try listener.secure(channel) }
         }.bind(host: "127.0.0.1", port: 0).get()
@@ -444,7 +444,7 @@ struct HandshakeTests {
             let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
             let verified = eventLoop.makePromise(of: Void.self)
             let log = Log()
-            let listener = TLSListener(server, admit: { _ in nil }, refused: { reason, _ in log.add(reason) })
+            let listener = TLSListener(server, admit: { _ in nil }, rejected: { reason, _ in log.add(reason) })
             let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try listener.secure(channel)

@@ -27,7 +27,7 @@ struct ListenerTests {
     private let served = Served()
 
     private func makeListener(
-        _ overflow: Listener.Overflow = .refuse(advice: "wait"), limit: Int = 2, on eventLoops: any EventLoopGroup
+        _ overflow: Listener.Overflow = .reject(advice: "wait"), limit: Int = 2, on eventLoops: any EventLoopGroup
     ) -> Listener {
         var options = Listener.Options(names: ("a guest", "guests"), overflow: overflow)
         options.sockets.maximumConnections = limit
@@ -55,8 +55,8 @@ struct ListenerTests {
         #expect(served.connections.isEmpty)
         #expect(throws: TransportError.self) { try connect(to: listener, on: loop) }
         #expect(
-            sink.events(of: .clientRefused).map(\.message)
-                == ["a guest was refused: 1 clients are connected already: wait"])
+            sink.events(of: .clientRejected).map(\.message)
+                == ["a guest was rejected: 1 clients are connected already: wait"])
         channel.pipeline.fireUserInboundEventTriggered(CertificateEvent.verified(.client(.read, cluster: "demo")))
         listener.setMaximumConnections(2)
         _ = try connect(to: listener, on: loop)
@@ -65,7 +65,7 @@ struct ListenerTests {
         loop.run()
     }
 
-    @Test("A further connection evicts the oldest one that is not protected, and is refused if all are")
+    @Test("A further connection evicts the oldest one that is not protected, and is rejected if all are")
     func eviction() throws {
         let loop = EmbeddedEventLoop()
         let listener = makeListener(.evictOldest, limit: 3, on: loop)
@@ -92,7 +92,7 @@ struct ListenerTests {
         loop.run()
     }
 
-    @Test("A drain closes handshakes, refuses new connections, and waits for the others until they are closed")
+    @Test("A drain closes handshakes, rejects new connections, and waits for the others until they are closed")
     func drain() throws {
         let loop = EmbeddedEventLoop()
         let listener = makeListener(limit: 3, on: loop)

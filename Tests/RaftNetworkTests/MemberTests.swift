@@ -136,7 +136,7 @@ struct MemberTests {
         }
     }
 
-    @Test("A node that says that it is another one than its certificate is refused (N1, N3)")
+    @Test("A node that says that it is another one than its certificate is rejected (N1, N3)")
     func impostor() async throws {
         let one = try await start(1)
         let certificates = try Certificates(files(3))
@@ -150,7 +150,7 @@ struct MemberTests {
         try await channel.writeAndFlush(ByteBuffer(bytes: PeerFrames.hello(from: identity, to: 1)))
         try await channel.closeFuture.get()
         let reason = "it says that it is node 2, and has the certificate of node 3"
-        #expect(one.messages(of: .peerRefused).contains { $0.contains(reason) })
+        #expect(one.messages(of: .peerRejected).contains { $0.contains(reason) })
         #expect(!one.isConnected)
         await one.stop()
     }
@@ -169,15 +169,15 @@ struct MemberTests {
             }.connect(host: "127.0.0.1", port: port).get()
         try await channel.closeFuture.get()
         let reason = "127.0.0.1 has the certificate of raft://demo/clients/operate: only members may connect here"
-        #expect(one.messages(of: .handshakeFailed) == ["a connection was refused: \(reason)"])
+        #expect(one.messages(of: .handshakeFailed) == ["a connection was rejected: \(reason)"])
         await one.stop()
     }
 
-    @Test("Many refused connections cause only a few records, also if each has another reason")
+    @Test("Many rejected connections cause only a few records, also if each has another reason")
     func records() {
         let sink = MemorySink(capacity: 4096)
         let trace = TransportTrace(tracer: RaftTracer(sink: sink, level: .debug))
-        for number in 0..<100 { trace.refusedConnection("reason \(number)", from: "10.0.0.1") }
+        for number in 0..<100 { trace.rejectedConnection("reason \(number)", from: "10.0.0.1") }
         #expect((1...20).contains(sink.events(of: .handshakeFailed).count))
     }
 
@@ -187,13 +187,13 @@ struct MemberTests {
         let three = try await start(3)
         one.meet(2, at: three.address)
         let message = "expected node 2 at \(three.address), found node 3"
-        #expect(await eventually { one.messages(of: .peerRefused).contains(message) })
+        #expect(await eventually { one.messages(of: .peerRejected).contains(message) })
         #expect(!one.isConnected && !three.isConnected)
         await one.stop()
         await three.stop()
     }
 
-    @Test("An expired certificate is refused in both directions, and both ends say so (N3)")
+    @Test("An expired certificate is rejected in both directions, and both ends say so (N3)")
     func expired() async throws {
         try test.issue("member-2", uri: "raft://demo/members/2", until: "20200201")
         let one = try await start(1)

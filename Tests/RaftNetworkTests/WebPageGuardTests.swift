@@ -20,7 +20,7 @@ struct WebPageGuardTests {
     }
 
     @Test("The body of a request with an Origin never reaches the gateway (N3)", arguments: ["Origin", "oRIGIN"])
-    func refused(name: String) throws {
+    func rejected(name: String) throws {
         let request = "POST /a?b HTTP/1.1\r\nHost: a\r\nOrigi: b\r\n\(name): null\r\n\r\nSET a b\n"
         for split in 0...request.utf8.count {
             let result = try send(request, splitAt: split)

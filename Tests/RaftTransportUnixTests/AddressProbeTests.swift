@@ -21,7 +21,7 @@ struct AddressProbeTests {
         }
     }
 
-    private func refusal(_ node: TestNode, at address: String) async -> String {
+    private func rejection(_ node: TestNode, at address: String) async -> String {
         switch await answer(node.transport, at: address) {
         case .success(let id): "node \(id)"
         case .failure(let error): error.message
@@ -43,7 +43,7 @@ struct AddressProbeTests {
             #expect(await answer(one.transport, at: "tcp:localhost:\(port)") == .success(2))
         }
         #expect(one.recorder.disconnected.isEmpty && two.recorder.disconnected.isEmpty)
-        #expect(two.messages(of: .peerRefused).isEmpty)
+        #expect(two.messages(of: .peerRejected).isEmpty)
         await one.stop()
         await two.stop()
     }
@@ -112,11 +112,11 @@ struct AddressProbeTests {
         options.connections.handshakeTimeout = .seconds(10)
         let one = try await TestNode.start(1, on: directory.socket("one"), options: options)
         let other = try await TestNode.start(3, on: directory.socket("other"), name: "another")
-        #expect(await refusal(one, at: directory.socket("nowhere")).contains("No such file"))
-        #expect(await refusal(one, at: directory.socket("other")).contains("belongs to the cluster “demo”"))
-        #expect(await refusal(one, at: "memory:two").contains("in-process"))
+        #expect(await rejection(one, at: directory.socket("nowhere")).contains("No such file"))
+        #expect(await rejection(one, at: directory.socket("other")).contains("belongs to the cluster “demo”"))
+        #expect(await rejection(one, at: "memory:two").contains("in-process"))
         await one.stop()
-        #expect(await refusal(one, at: directory.socket("other")).contains("is not running"))
+        #expect(await rejection(one, at: directory.socket("other")).contains("is not running"))
         await other.stop()
     }
 

@@ -27,7 +27,7 @@ struct AddressTests {
     }
 
     @Test(
-        "Control characters are refused, and escaped in the error",
+        "Control characters are rejected, and escaped in the error",
         arguments: [
             ("unix:/a\0b", "unix:/a\\u{0}b"), ("unix:/\u{1B}[2J", "unix:/\\u{1b}[2J"), ("unix:@a\nb", "unix:@a\\nb"),
             ("unix:/a\u{202E}b", "unix:/a\\u{202e}b"), ("tcp:a\r:1", "tcp:a\\r:1"),

@@ -6,9 +6,9 @@ import Testing
 
 @testable import RaftTransportUnix
 
-/// Tests that a connection is closed if the receiver refuses the sender, and that both sides report the reason (rule
+/// Tests that a connection is closed if the receiver rejects the sender, and that both sides report the reason (rule
 /// M10).
-@Suite("A member that has less data than before is refused (M10)")
+@Suite("A member that has less data than before is rejected (M10)")
 struct AmnesiaTests {
     static let now = ProcessRun(startCounter: 4, nonce: 11, term: 6)
 
@@ -28,28 +28,28 @@ struct AmnesiaTests {
         await two.stop()
     }
 
-    @Test("A node that accepts a connection can refuse the member, and tells it why")
-    func refusedByAcceptingNode() async throws {
+    @Test("A node that accepts a connection can reject the member, and tells it why")
+    func rejectedByAcceptingNode() async throws {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
-        one.recorder.refuse(2, "it was seen at start 9")
+        one.recorder.reject(2, "it was seen at start 9")
         let two = try await TestNode.start(2, on: directory.socket("two"), peers: [1: directory.socket("one")])
-        #expect(await eventually { two.recorder.refusals.first == "it was seen at start 9" })
-        #expect(one.messages(of: .peerAmnesiac) == ["a connection was refused: it was seen at start 9"])
+        #expect(await eventually { two.recorder.rejections.first == "it was seen at start 9" })
+        #expect(one.messages(of: .peerAmnesiac) == ["a connection was rejected: it was seen at start 9"])
         #expect(one.recorder.connected.isEmpty && two.recorder.connected.isEmpty)
         await one.stop()
         await two.stop()
     }
 
-    @Test("A node that connects can refuse the member, and tells it why when that member connects")
-    func refusedByConnectingNode() async throws {
+    @Test("A node that connects can reject the member, and tells it why when that member connects")
+    func rejectedByConnectingNode() async throws {
         let directory = try TemporaryDirectory()
         let two = try await TestNode.start(2, on: directory.socket("two"), peers: [1: directory.socket("one")])
         let one = TestNode(1, listeningOn: [directory.socket("one")], options: UnixTransportOptions())
-        one.recorder.refuse(2, "it was seen at start 9")
+        one.recorder.reject(2, "it was seen at start 9")
         try await one.transport.start(identity: one.identity(), receiver: one.recorder)
         one.meet([2: directory.socket("two")])
-        #expect(await eventually { two.recorder.refusals.first == "it was seen at start 9" })
+        #expect(await eventually { two.recorder.rejections.first == "it was seen at start 9" })
         #expect(one.messages(of: .peerAmnesiac).count == 1)
         #expect(one.recorder.connected.isEmpty)
         // The handshake also opened the way back, but messages on it do not arrive.
@@ -60,23 +60,23 @@ struct AmnesiaTests {
         await two.stop()
     }
 
-    @Test("Such a refusal from a node that has connected has no effect and closes the connection (N6)")
+    @Test("Such a rejection from a node that has connected has no effect and closes the connection (N6)")
     func hostile() async throws {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
         let nonMember = Member(id: 9, incarnation: 4)
-        for code in [Refusal.Code.late, .amnesiac] {
+        for code in [HandshakeRejection.Code.late, .amnesiac] {
             let peer = try RawPeer(to: directory.socket("one"))
             _ = try #require(try peer.performHandshake(as: nonMember, expecting: 1))
-            peer.write { FrameEncoder.append(Refusal(code, "no \(code.rawValue)", node: 9), to: &$0) }
+            peer.write { FrameEncoder.append(HandshakeRejection(code, "no \(code.rawValue)", node: 9), to: &$0) }
             #expect(peer.sawEnd())
         }
-        #expect(one.recorder.refusals.isEmpty && one.recorder.reached.isEmpty)
+        #expect(one.recorder.rejections.isEmpty && one.recorder.reached.isEmpty)
         #expect(one.messages(of: .frameRejected).count == 1)
         await one.stop()
     }
 
-    @Test("A connection in the name of a node that answers at its own address is refused, and not recorded (N6)")
+    @Test("A connection in the name of a node that answers at its own address is rejected, and not recorded (N6)")
     func impostor() async throws {
         let directory = try TemporaryDirectory()
         let two = TestNode(2, listeningOn: [directory.socket("two")], options: UnixTransportOptions())
@@ -89,7 +89,7 @@ struct AmnesiaTests {
             #expect(try impostor.performHandshake(as: Member(id: 2, incarnation: incarnation), expecting: 1) == nil)
             #expect(impostor.sawEnd())
         }
-        #expect(one.messages(of: .peerRefused).contains { $0.contains("from a different process") })
+        #expect(one.messages(of: .peerRejected).contains { $0.contains("from a different process") })
         #expect(one.recorder.reached == [two.member: Self.now] && one.recorder.connected.count == 1)
         await one.stop()
         await two.stop()

@@ -48,7 +48,9 @@ struct ConfusedSenderTests {
         var body = head + entries.withUnsafeBytes { [UInt8]($0) }
         body[body.count - 40] = 2
         peer.write { FrameEncoder.append(.envelope, body, to: &$0) }
-        peer.write { FrameEncoder.append(Refusal(.amnesiac, "it has forgotten all", node: sender.id), to: &$0) }
+        peer.write {
+            FrameEncoder.append(HandshakeRejection(.amnesiac, "it has forgotten all", node: sender.id), to: &$0)
+        }
         #expect(peer.sawEnd())
     }
 

@@ -123,7 +123,7 @@ struct CopiedVolumeTests {
         try await bench.loseOriginal()
         let two = try await bench.start(.original)
         #expect(try bench.connect(copy) == nil)
-        #expect(bench.one.messages(of: .peerRefused).contains { $0.contains("from a different process") })
+        #expect(bench.one.messages(of: .peerRejected).contains { $0.contains("from a different process") })
         await bench.one.stop()
         await two.stop()
     }
@@ -158,7 +158,7 @@ struct CopiedVolumeTests {
         // A process that is accepted without proof does not change which directory is the original.
         try #require(try bench.connect(.replaced)).hangUp()
         #expect(try bench.connect(copy) == nil)
-        #expect(bench.one.messages(of: .peerRefused).contains { $0.contains("had a different data directory") })
+        #expect(bench.one.messages(of: .peerRejected).contains { $0.contains("had a different data directory") })
         await bench.one.stop()
     }
 

@@ -31,7 +31,7 @@ struct CredentialsTests {
         let promise = environment.eventLoop.makePromise(of: PeerCredentials.self)
         let listening = try await SocketListener.listen(
             on: try RaftAddress(directory.socket()), eventLoops: environment.eventLoop,
-            options: SocketListener.Options(), refused: { _, _ in }
+            options: SocketListener.Options(), rejected: { _, _ in }
         ) { channel in
             let credentials = PeerCredentials.of(channel)
             credentials.cascade(to: promise)

@@ -126,7 +126,7 @@ struct GoldenTests {
         #expect(decoded == envelope)
     }
 
-    @Test("An envelope of another Raft group is refused")
+    @Test("An envelope of another Raft group is rejected")
     func otherGroup() throws {
         var bytes = MessageCodec.encode(Envelope(from: Self.from, to: Self.to, message: Self.samples[0].message)).0
         bytes[0] = 2
@@ -190,16 +190,16 @@ struct GoldenTests {
         #expect(decoded == hello)
     }
 
-    @Test("Refusals")
-    func refusal() throws {
-        let refusal = Refusal(.clusterName, "it belongs to the cluster “a”, this node to “b”", node: 2)
+    @Test("Rejections")
+    func rejection() throws {
+        let rejection = HandshakeRejection(.clusterName, "it belongs to the cluster “a”, this node to “b”", node: 2)
         var buffer = ByteBuffer()
-        FrameEncoder.append(refusal, to: &buffer)
+        FrameEncoder.append(rejection, to: &buffer)
         let golden = Array(buffer.readableBytesView)
-        try Self.expect("refusal", golden)
-        let (kind, decoded) = try Self.onlyFrame(in: golden) { try Refusal.decode($0) }
-        #expect(kind == .refusal)
-        #expect(decoded == refusal)
+        try Self.expect("rejection", golden)
+        let (kind, decoded) = try Self.onlyFrame(in: golden) { try HandshakeRejection.decode($0) }
+        #expect(kind == .rejection)
+        #expect(decoded == rejection)
     }
 
     @Test("The request to connect again")

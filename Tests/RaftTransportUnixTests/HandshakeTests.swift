@@ -11,7 +11,7 @@ struct HandshakeTests {
     struct Mismatch: CustomTestStringConvertible, Sendable {
         var testDescription: String
         var change: @Sendable (inout Hello) -> Void
-        var code: Refusal.Code?
+        var code: HandshakeRejection.Code?
         var reason = ""
     }
 
@@ -35,16 +35,16 @@ struct HandshakeTests {
             reason: "it expects node 3, and this is node 1"),
     ]
 
-    @Test("A connection is accepted or refused by name, cluster and member", arguments: mismatches)
-    func refusal(mismatch: Mismatch) {
+    @Test("A connection is accepted or rejected by name, cluster and member", arguments: mismatches)
+    func rejection(mismatch: Mismatch) {
         let local = NodeIdentity(clusterName: "demo", cluster: .sample, member: Member(id: 1, incarnation: 5))
         var hello = Hello(
             identity: NodeIdentity(clusterName: "demo", cluster: .sample, member: Member(id: 2, incarnation: 6)),
             expected: 1)
         mismatch.change(&hello)
-        let refusal = Handshake.refusal(of: hello, local: local, expected: nil)
-        #expect(refusal?.code == mismatch.code)
-        #expect(refusal?.reason ?? "" == mismatch.reason)
+        let rejection = Handshake.rejection(of: hello, local: local, expected: nil)
+        #expect(rejection?.code == mismatch.code)
+        #expect(rejection?.reason ?? "" == mismatch.reason)
     }
 
     @Test("A node that finds another node than it expects closes the connection")
@@ -52,11 +52,11 @@ struct HandshakeTests {
         let local = NodeIdentity(clusterName: "demo", member: Member(id: 1, incarnation: 5))
         let hello = Hello(
             identity: NodeIdentity(clusterName: "demo", member: Member(id: 3, incarnation: 6)), expected: 1)
-        let refusal = Handshake.refusal(of: hello, local: local, expected: 2)
-        #expect(refusal?.reason == "expected node 2, found node 3")
+        let rejection = Handshake.rejection(of: hello, local: local, expected: 2)
+        #expect(rejection?.reason == "expected node 2, found node 3")
     }
 
-    @Test("Nodes of two clusters refuse each other, and each reports it once", arguments: ["name", "identity"])
+    @Test("Nodes of two clusters reject each other, and each reports it once", arguments: ["name", "identity"])
     func twoClusters(difference: String) async throws {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
@@ -64,19 +64,19 @@ struct HandshakeTests {
             2, on: directory.socket("two"), peers: [1: directory.socket("one")],
             name: difference == "name" ? "prod" : "demo", cluster: .other)
         // When a valid member has connected and was seen twice, there were at least two more attempts.
-        #expect(await eventually { !two.messages(of: .peerRefused).isEmpty })
-        #expect(await eventually { !one.messages(of: .peerRefused).isEmpty })
+        #expect(await eventually { !two.messages(of: .peerRejected).isEmpty })
+        #expect(await eventually { !one.messages(of: .peerRejected).isEmpty })
         let word = difference == "name" ? "“prod”" : "identity"
-        #expect(one.messages(of: .peerRefused).allSatisfy { $0.contains(word) && $0.contains("was refused") })
-        #expect(two.messages(of: .peerRefused).allSatisfy { $0.contains(word) && $0.contains("refused this node") })
+        #expect(one.messages(of: .peerRejected).allSatisfy { $0.contains(word) && $0.contains("was rejected") })
+        #expect(two.messages(of: .peerRejected).allSatisfy { $0.contains(word) && $0.contains("rejected this node") })
         for _ in 0..<3 {
             let peer = try RawPeer(to: directory.socket("one"))
             let hello = try peer.performHandshake(
                 as: two.member, expecting: 1, name: difference == "name" ? "prod" : "demo", cluster: .other)
             #expect(hello == nil)
         }
-        #expect(one.messages(of: .peerRefused).count == 1)
-        #expect(two.messages(of: .peerRefused).count == 1)
+        #expect(one.messages(of: .peerRejected).count == 1)
+        #expect(two.messages(of: .peerRejected).count == 1)
         #expect(one.recorder.connected.isEmpty && two.recorder.connected.isEmpty)
         await one.stop()
         await two.stop()
@@ -88,7 +88,7 @@ struct HandshakeTests {
         let three = try await TestNode.start(3, on: directory.socket("three"))
         let one = try await TestNode.start(1, on: directory.socket("one"), peers: [2: directory.socket("three")])
         let expected = "expected node 2 at \(directory.socket("three")), found node 3"
-        #expect(await eventually { one.messages(of: .peerRefused) == [expected] })
+        #expect(await eventually { one.messages(of: .peerRejected) == [expected] })
         #expect(one.recorder.connected.isEmpty)
         await one.stop()
         await three.stop()
@@ -100,13 +100,13 @@ struct HandshakeTests {
         let one = try await TestNode.start(1, on: directory.socket("one"), peers: [2: directory.socket("one")])
         #expect(
             await eventually {
-                one.messages(of: .peerRefused).contains(
+                one.messages(of: .peerRejected).contains(
                     "expected node 2 at \(directory.socket("one")), found node 1")
             })
         await one.stop()
     }
 
-    @Test("Another version is refused with a reason that both versions can read")
+    @Test("Another version is rejected with a reason that both versions can read")
     func version() async throws {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
@@ -116,10 +116,10 @@ struct HandshakeTests {
         frame[4] = 9
         peer.write { buffer in FrameEncoder.append(.hello, frame, to: &buffer) }
         let answer = try #require(try peer.readFrame())
-        #expect(answer.kind == .refusal)
-        let refusal = try answer.body.withUnsafeBytes { try Refusal.decode($0) }
-        #expect(refusal.code == .version && refusal.node == 1)
-        #expect(refusal.reason == "it speaks version 9 of the protocol, this node speaks 1: upgrade the older one")
+        #expect(answer.kind == .rejection)
+        let rejection = try answer.body.withUnsafeBytes { try HandshakeRejection.decode($0) }
+        #expect(rejection.code == .version && rejection.node == 1)
+        #expect(rejection.reason == "it speaks version 9 of the protocol, this node speaks 1: upgrade the older one")
         #expect(peer.sawEnd())
         await one.stop()
     }
@@ -132,8 +132,8 @@ struct HandshakeTests {
         let one = try await TestNode.start(1, on: directory.socket("one"), options: options)
         let peer = try RawPeer(to: directory.socket("one"))
         let answer = try #require(try peer.readFrame())
-        let refusal = try answer.body.withUnsafeBytes { try Refusal.decode($0) }
-        #expect(refusal.code == .late)
+        let rejection = try answer.body.withUnsafeBytes { try HandshakeRejection.decode($0) }
+        #expect(rejection.code == .late)
         #expect(peer.sawEnd())
         await one.stop()
     }
@@ -165,7 +165,7 @@ struct HandshakeTests {
         await two.stop()
     }
 
-    @Test("Connections above the limit are refused until another one ends")
+    @Test("Connections above the limit are rejected until another one ends")
     func tooMany() async throws {
         let directory = try TemporaryDirectory()
         var options = UnixTransportOptions()

@@ -34,8 +34,8 @@ struct HostileBytesTests {
             testDescription: "an envelope before the handshake", bytes: frame(.envelope, [1, 2, 3]),
             reason: "unexpected frame of kind 3"),
         Attack(
-            testDescription: "a refusal before the handshake, from the node that has connected",
-            bytes: frame(.refusal, Refusal(.late, "no").encode()),
+            testDescription: "a rejection before the handshake, from the node that has connected",
+            bytes: frame(.rejection, HandshakeRejection(.late, "no").encode()),
             reason: "unexpected frame of kind 2"),
         Attack(
             testDescription: "a handshake cut short", bytes: frame(.hello, [UInt8]("SRFT".utf8) + [1, 0, 9]),
@@ -250,7 +250,7 @@ struct HostileBytesTests {
         }
         let identity = NodeIdentity(clusterName: "demo", cluster: .sample, member: one, clientAddresses: ["unix:a"])
         bodies.append(Hello(identity: identity, expected: 2).encode())
-        bodies.append(Refusal(.late, "no", node: 3).encode())
+        bodies.append(HandshakeRejection(.late, "no", node: 3).encode())
         for _ in 0..<5_000 {
             var body = bodies.randomElement(using: &random) ?? []
             for _ in 0..<Int.random(in: 1...4, using: &random) {
@@ -260,7 +260,7 @@ struct HostileBytesTests {
             body.withUnsafeBytes { bytes in
                 _ = try? MessageCodec.decode(bytes)
                 _ = try? Hello.decode(bytes)
-                _ = try? Refusal.decode(bytes)
+                _ = try? HandshakeRejection.decode(bytes)
             }
         }
     }

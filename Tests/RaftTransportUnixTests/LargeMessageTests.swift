@@ -92,7 +92,7 @@ struct LargeMessageTests {
         await node.stop()
     }
 
-    @Test("Pieces from a peer without a common cluster are refused (M9)")
+    @Test("Pieces from a peer without a common cluster are rejected (M9)")
     func unshared() async throws {
         let directory = try TemporaryDirectory()
         let node = try await TestNode.start(1, on: directory.socket("one"))

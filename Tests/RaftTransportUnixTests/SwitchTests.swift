@@ -16,7 +16,7 @@ struct SwitchTests {
     static let properties: [(Mutation, ConformanceProperty)] = [
         (.acceptOtherName, .clusterName), (.acceptOtherCluster, .clusterIdentity), (.believeSender, .sender),
         (.deliverToFormerIncarnation, .addressee), (.carryAllWithoutCluster, .formationOnly),
-        (.ignoreRefusals, .rejectedHandshakes), (.keepForOfflinePeers, .offlinePeers),
+        (.ignoreRejections, .rejectedHandshakes), (.keepForOfflinePeers, .offlinePeers),
     ]
 
     @Test(
@@ -49,7 +49,7 @@ struct SwitchTests {
     }
 
     @Test(
-        "A process of another user is refused, unless that rule is broken on purpose (N3)",
+        "A process of another user is rejected, unless that rule is broken on purpose (N3)",
         .enabled(if: geteuid() == 0, "only root can change its user"))
     func otherUsers() async throws {
         #expect(try await Self.othersAreTurnedAway())
@@ -85,7 +85,7 @@ struct SwitchTests {
 
     /// N3: the kernel reports the user of the other process.
     static func othersAreTurnedAway() async throws -> Bool {
-        // An abstract socket has no file mode that could refuse other users.
+        // An abstract socket has no file mode that could reject other users.
         let address = "unix:@raft-test-\(getpid())-\(UInt64.random(in: 0 ... .max))"
         let one = try await TestNode.start(1, on: address)
         let peer = try asUser(65534) { try RawPeer(to: address) }

@@ -112,10 +112,10 @@ final class Batches {
     ) {
         let request = admit(call, as: .reads) { [self] (result: Result<KeyValueMachine, EtcdError>) in
             guard case .success(let machine) = result,
-                let refusal = callers.refusal(of: call, needing: right, in: machine)
+                let rejection = callers.rejection(of: call, needing: right, in: machine)
             else { return done(result) }
             // Another member may have made the token a moment ago.
-            guard refusal == .invalidToken, !linearizable else { return done(.failure(refusal)) }
+            guard rejection == .invalidToken, !linearizable else { return done(.failure(rejection)) }
             copyState(linearizable: true, needing: right, for: call, done: done)
         }
         if let request { add(read: request, linearizable: linearizable) }

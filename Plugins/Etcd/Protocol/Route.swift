@@ -140,7 +140,7 @@ enum Route {
     }
 
     /// Returns the error for a path that has no method.
-    static func refusal(grpc path: String) -> EtcdError {
+    static func rejection(grpc path: String) -> EtcdError {
         let text = advice.first { path.hasPrefix("/" + $0.grpc) }?.text
         return EtcdError(.unimplemented, text ?? "this server does not implement this call of etcd's v3 API")
     }

@@ -20,7 +20,7 @@ final class Callers {
     func remember(_ access: KeyValueAccess) { if access.isEnabled || known.isEnabled { known = access } }
 
     /// Returns the reason why a call may not read a state; nil if it may.
-    func refusal(of call: Call, needing right: KeyValueRight?, in machine: KeyValueMachine) -> EtcdError? {
+    func rejection(of call: Call, needing right: KeyValueRight?, in machine: KeyValueMachine) -> EtcdError? {
         remember(machine.access)
         if call.unauthenticatedBytes != nil, known.admits(call.caller) {
             call.connection.server.unauthenticated.remove(call)

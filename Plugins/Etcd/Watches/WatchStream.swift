@@ -63,7 +63,7 @@ final class WatchStream: CallHandler, WatchReceiver {
             guard copyNumber < number, call.hasCapacity, !isConfirming else { break }
             var refusal: EtcdError?
             if case .createRequest(let create)? = request.request {
-                refusal = server.batches.callers.refusal(of: call, needing: .read(create.span), in: machine)
+                refusal = server.batches.callers.rejection(of: call, needing: .read(create.span), in: machine)
                 // This member may not know the token or the right yet. A token that it knows was replaced by now.
                 isConfirming = count >= confirmedCount && (refusal != nil || call.caller.hasToken)
                 if isConfirming { break }

@@ -127,7 +127,7 @@ final class Call {
         let route = Result { () throws(EtcdError) -> Method in
             if head.hasOrigin, !connection.hasCertificate { throw EtcdError.webPage }
             guard head.isGRPC else { return try Route.method(http: head.verb, head.path) }
-            guard let method = head.grpcMethod else { throw Route.refusal(grpc: head.path) }
+            guard let method = head.grpcMethod else { throw Route.rejection(grpc: head.path) }
             return method
         }
         let now = connection.server.loop.now
@@ -144,7 +144,7 @@ final class Call {
         right = method.right
         deadline = head.timeout.map { now + $0 }
         if !method.takesStream { incompleteSince = now }
-        if let refusal = connection.refusal { fail(refusal) }
+        if let rejection = connection.rejection { fail(rejection) }
         if connection.servesOnlyPages, (try? route.get())?.isPage != true { fail(EtcdError.cannotServe) }
         if case .failure(let error) = route { fail(error) }
     }

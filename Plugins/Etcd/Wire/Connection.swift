@@ -33,7 +33,7 @@ final class Connection {
     /// Whether the client has connected while the gateway was closed. Probes are answered, and calls are rejected.
     var servesOnlyPages = false
     /// The error of all calls, if the daemon has rejected the client.
-    var refusal: EtcdError?
+    var rejection: EtcdError?
 
     private let channel: any Channel
     private var socket: SocketHandler?

@@ -44,7 +44,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
 
     private var peerMaximumLength = 0
     /// Why TLS failed, even if that was after the hellos.
-    private var refusal: TransportError?
+    private var rejection: TransportError?
     /// Whether the connection closes after its last call, for example because the certificates were replaced.
     private var isOutdated = false
     var onEnd: ((RaftError) -> Void)?
@@ -201,17 +201,17 @@ final class ClientChannelHandler: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // The error is reported when the channel becomes inactive, because bytes that arrived before may explain it.
-        if context === self.context, refusal == nil { refusal = error as? TransportError }
+        if context === self.context, rejection == nil { rejection = error as? TransportError }
         context.close(promise: nil)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         guard context === self.context else { return }
         if case .handshake = phase {
-            if let refusal { return fail(.unreachable, "\(address) cannot be reached: \(refusal)") }
+            if let rejection { return fail(.unreachable, "\(address) cannot be reached: \(rejection)") }
             fail(.unreachable, "\(address) closed the connection without an answer: is it a client address?")
         } else {
-            fail(.connectionLost, "the connection to \(address) was lost\(refusal.map { ": \($0)" } ?? "")")
+            fail(.connectionLost, "the connection to \(address) was lost\(rejection.map { ": \($0)" } ?? "")")
         }
     }
 

@@ -407,7 +407,7 @@ final class AdmissionControl {
     /// Returns the error for a rejection. It is the same on all routes.
     private func error(for reason: Admission.Reason, _ engine: RaftEngine, at now: Instant) -> RaftError {
         switch reason {
-        case .stopped: calls.refusal ?? errors.error(for: .fenced, engine, at: now)
+        case .stopped: calls.rejection ?? errors.error(for: .fenced, engine, at: now)
         case .removed: .removed
         case .notFormed: errors.error(for: .notFormed, engine, at: now)
         case .notLeader: errors.error(for: .notLeader(engine.leader), engine, at: now)

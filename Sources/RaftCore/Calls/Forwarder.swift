@@ -187,10 +187,10 @@ struct Forwarder {
             return failAll(sent: RaftError(.unknown, message), unsent: .removed)
         }
         if let obstacle = permit.lastingObstacle(&engine) {
-            let refusal = errors.error(forLeaders: obstacle, engine)
+            let leaderError = errors.error(forLeaders: obstacle, engine)
             // A command that was sent may be in the log already, so it gets more time.
             let first = permit.hasLasted(timeouts: 4, engine.options) ? 0 : sentThrough + 1
-            fail(calls.removeCalls(from: first), sent: refusal.forSentCommand, unsent: refusal)
+            fail(calls.removeCalls(from: first), sent: leaderError.forSentCommand, unsent: leaderError)
         }
         // The leader's write lock may hold the commands back for longer than an election takes (rule P11).
         let isHeldBack = permit.lastLocked.map { now - $0 < engine.options.longestWait } ?? false

@@ -21,7 +21,7 @@ final class PendingCalls {
     /// All other calls, in the order of their arrival.
     @exclusivity(unchecked) private var administration: [(id: CallID, call: AdminCall)] = []
     /// The error for new calls; nil while the node runs.
-    @exclusivity(unchecked) private(set) var refusal: RaftError?
+    @exclusivity(unchecked) private(set) var rejection: RaftError?
     /// Whether the state machine still answers reads of any age. It does so after a failure, until the shutdown.
     @exclusivity(unchecked) private var hasState = true
 
@@ -126,8 +126,8 @@ final class PendingCalls {
     /// Admits a read.
     /// - Returns: The input that asks the engine to confirm it; nil if it needs no confirmation or has failed.
     func admit(_ read: StateMachineRead, as kind: ReadKind, _ engine: inout RaftEngine, at now: Instant) -> Input? {
-        if let refusal, kind != .anyAge || !hasState {
-            fail(read, refusal)
+        if let rejection, kind != .anyAge || !hasState {
+            fail(read, rejection)
         } else if engine.isQuarantined {
             fail(read, errors.halted(engine))
         } else if engine.halt != nil, kind != .anyAge || !isReadableWhileHalted(&engine) {
@@ -196,8 +196,8 @@ final class PendingCalls {
 
     /// Admits a call, or fails it and returns false.
     func admit(_ call: AdminCall, as id: CallID) -> Bool {
-        guard refusal == nil, administration.count(where: { $0.call.code == call.code }) < 64 else {
-            call.completion(.failure(refusal ?? .tooManyCalls))
+        guard rejection == nil, administration.count(where: { $0.call.code == call.code }) < 64 else {
+            call.completion(.failure(rejection ?? .tooManyCalls))
             return false
         }
         administration.append((id, call))
@@ -237,7 +237,7 @@ final class PendingCalls {
     }
 
     private func close(unknown: RaftError, rejected: RaftError) {
-        refusal = refusal ?? rejected
+        rejection = rejection ?? rejected
         fail(removeAllProposals()[...], unknown)
         forwarder.failAll(sent: unknown, unsent: rejected)
         for (_, read) in reads.sorted(by: { $0.key.rawValue < $1.key.rawValue }) { fail(read, rejected) }

@@ -154,7 +154,7 @@ package struct RaftEngine: Hashable, Sendable {
     /// Processes an input and adds the results to `effects`.
     package mutating func step(_ input: Input, at now: Instant) {
         if hasFailed {
-            refuse(input)
+            rejectInput(input)
             return
         }
         times.now = now
@@ -377,7 +377,7 @@ package struct RaftEngine: Hashable, Sendable {
 
     /// Rejects an input, because this node stopped after an error and its state cannot be trusted. Callers get an
     /// error, and peers get no answer.
-    private mutating func refuse(_ input: Input) {
+    private mutating func rejectInput(_ input: Input) {
         switch input {
         case .readRequested(let id, _): effects.append(.readFailed(id, .fenced))
         case .snapshotRequested(let id, _, _), .bootstrapRequested(let id, _), .changeRequested(let id, _),

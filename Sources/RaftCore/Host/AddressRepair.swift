@@ -257,7 +257,9 @@ struct AddressRepair {
     /// unnoticed while existing connections still work.
     /// - Returns: false if no address can be tried. Otherwise mail follows that continues or fails the call.
     func testAddresses(of request: ChangeRequest, for call: CallID, _ engine: RaftEngine) -> Bool {
-        guard engine.role == .leader, request.refusal(inEffect: engine.effective.id) == nil else { return false }
+        guard engine.role == .leader, request.validationError(inEffect: engine.effective.id) == nil else {
+            return false
+        }
         let moves = Membership.addressChanges(in: request.changes).filter { engine.membership.slot(of: $0.id) != nil }
         return transport.findNodes(moves[...]) { [mailbox] failure in
             mailbox.post(failure.map { .callFailed(call, $0) } ?? .input(.changeRequested(call, request)))

@@ -68,7 +68,7 @@ final class PeerRuns: Sendable {
 
     /// Records a run of `member`, which was reached at its address, unless there is a reason to reject the run.
     func remember(_ member: Member, _ processRun: ProcessRun) {
-        guard processRun.startCounter > 0, refusal(of: member, processRun) == nil else { return }
+        guard processRun.startCounter > 0, rejection(of: member, processRun) == nil else { return }
         state.withLock { state in
             guard let seen = state.seen[member] else {
                 if state.seen.count < Self.capacity { state.seen[member] = processRun }
@@ -82,7 +82,7 @@ final class PeerRuns: Sendable {
     /// Returns the reason to reject `processRun`, which cannot follow the last known run of `member`; nil to accept it.
     ///
     /// Handshakes of the same run may arrive in any order, so their terms are not compared.
-    func refusal(of member: Member, _ processRun: ProcessRun) -> String? {
+    func rejection(of member: Member, _ processRun: ProcessRun) -> String? {
         guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
         // A node that takes itself for the only voter leads a term again that it has led before, whatever the cluster
         // has become since. Its peers could not tell the new entries from those that it has lost.
@@ -113,7 +113,7 @@ struct HandshakeResults {
     /// Members that have accepted this node.
     private var accepting: [NodeID] = []
     /// Members that have answered that this node has lost data, and the time of their last answer.
-    private var refusing: [(id: NodeID, at: Instant)] = []
+    private var rejecting: [(id: NodeID, at: Instant)] = []
 
     init(_ recovered: HardState) {
         recoveredHardState = recovered
@@ -121,18 +121,18 @@ struct HandshakeResults {
     }
 
     /// The number of members that object to this node.
-    var refusals: Int { refusing.count }
+    var rejectingPeerCount: Int { rejecting.count }
 
     /// Whether this node may have lost data: a member has rejected it, and no member has accepted it.
-    var mayHaveLostData: Bool { !refusing.isEmpty && accepting.isEmpty }
+    var mayHaveLostData: Bool { !rejecting.isEmpty && accepting.isEmpty }
 
     /// Returns the time at which `peer` last answered; nil unless that was a rejection.
-    func lastRejection(by peer: NodeID) -> Instant? { refusing.first { $0.id == peer }?.at }
+    func lastRejection(by peer: NodeID) -> Instant? { rejecting.first { $0.id == peer }?.at }
 
     /// Keeps the last answer of `peer`.
-    mutating func record(_ peer: NodeID, refuses: Bool, at now: Instant) {
+    mutating func record(_ peer: NodeID, rejects: Bool, at now: Instant) {
         accepting.removeAll { $0 == peer }
-        refusing.removeAll { $0.id == peer }
-        if refuses { refusing.append((peer, now)) } else { accepting.append(peer) }
+        rejecting.removeAll { $0.id == peer }
+        if rejects { rejecting.append((peer, now)) } else { accepting.append(peer) }
     }
 }

@@ -118,8 +118,8 @@ package final class NodeHost: @unchecked Sendable {
         case .disconnected(let id):
             directory.disconnected(id, isMember: engine.membership.slot(of: id) != nil)
             addresses.disconnected(id)
-        case .handshakeAnswered(let peer, let refusal):
-            return try handleHandshakeResult(from: peer, refusal: refusal, engine, at: now)
+        case .handshakeAnswered(let peer, let rejection):
+            return try handleHandshakeResult(from: peer, rejection: rejection, engine, at: now)
         case .dialled(let id, let address): addresses.dialled(id, at: address, engine, now: now)
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
@@ -195,15 +195,17 @@ package final class NodeHost: @unchecked Sendable {
     /// it. It gives up its incarnation when two members object, or one whose cluster works and can add it again. That
     /// claim is not checked against this node's configuration, which was rolled back with its data: a leader that
     /// rejects this node would never send it the current one.
-    private func handleHandshakeResult(from peer: NodeID, refusal: AmnesiaClaim?, _ engine: RaftEngine, at now: Instant)
+    private func handleHandshakeResult(
+        from peer: NodeID, rejection: AmnesiaClaim?, _ engine: RaftEngine, at now: Instant
+    )
         throws(NodeFailure) -> Input?
     {
-        let canReadmit = refusal?.canReadmit == true
+        let canReadmit = rejection?.canReadmit == true
         guard !engine.hasFailed, canReadmit || engine.mayBeToldOfAmnesia(by: peer) else { return nil }
-        handshakes.record(peer, refuses: refusal != nil, at: now)
-        if let refusal, canReadmit || handshakes.refusals > 1 {
+        handshakes.record(peer, rejects: rejection != nil, at: now)
+        if let rejection, canReadmit || handshakes.rejectingPeerCount > 1 {
             throw giveUpIncarnation(
-                because: "node \(peer) refuses this node: “\(refusal.reason)”", above: engine.member.incarnation)
+                because: "node \(peer) rejects this node: “\(rejection.reason)”", above: engine.member.incarnation)
         }
         return handshakes.mayHaveLostData == engine.mayHaveLostData
             ? nil : .dataLossSuspected(handshakes.mayHaveLostData)
@@ -270,8 +272,8 @@ extension NodeHost: TransportReceiver {
 
     package var processRun: ProcessRun { runs.own }
 
-    package func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
-        guard let reason = runs.refusal(of: member, processRun) else { return nil }
+    package func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
+        guard let reason = runs.rejection(of: member, processRun) else { return nil }
         runs.recordRejection(of: member.id, at: environment.now())
         return AmnesiaClaim(reason, canReadmit: runs.canReadmit(member))
     }
@@ -281,11 +283,11 @@ extension NodeHost: TransportReceiver {
 
     package func reached(_ member: Member, processRun: ProcessRun) {
         runs.remember(member, processRun)
-        mailbox.post(.peer(.handshakeAnswered(by: member.id, refusal: nil)))
+        mailbox.post(.peer(.handshakeAnswered(by: member.id, rejection: nil)))
         mailbox.post(.input(.reached(member, processRun.versions, isEmpty: processRun.term == .zero)))
     }
 
-    package func refusedAsAmnesiac(by peer: NodeID, _ claim: AmnesiaClaim) {
-        mailbox.post(.peer(.handshakeAnswered(by: peer, refusal: claim)))
+    package func rejectedAsAmnesiac(by peer: NodeID, _ claim: AmnesiaClaim) {
+        mailbox.post(.peer(.handshakeAnswered(by: peer, rejection: claim)))
     }
 }

@@ -6,7 +6,7 @@ enum PeerReport: Sendable {
     case connected(NodeID, clientAddresses: [String])
     case disconnected(NodeID)
     /// A member has responded to this node's handshake. It accepts this node unless the response has a rejection.
-    case handshakeAnswered(by: NodeID, refusal: AmnesiaClaim?)
+    case handshakeAnswered(by: NodeID, rejection: AmnesiaClaim?)
     /// The transport has reached a member at this address; nil if none of its addresses leads to it.
     case dialled(NodeID, at: String?)
     /// The member addresses in this node's settings.

@@ -153,7 +153,7 @@ package protocol TransportReceiver: AnyObject, Sendable {
     ///
     /// Called once for each handshake that is otherwise correct. If there is a rejection, the connection is rejected
     /// with this claim. Default: nil.
-    func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim?
+    func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim?
     /// Reports which run of a member answers at its address.
     ///
     /// Called only for connections that this node has opened. A node that connects to this one may be wrong about its
@@ -161,7 +161,7 @@ package protocol TransportReceiver: AnyObject, Sendable {
     func reached(_ member: Member, processRun: ProcessRun)
     /// Reports that a node rejects this one, in reply to a connection that this node has opened (rule N6). Default:
     /// does nothing.
-    func refusedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim)
+    func rejectedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim)
 }
 
 extension TransportReceiver {
@@ -169,9 +169,9 @@ extension TransportReceiver {
     package func dialled(_ id: NodeID, at address: String?) {}
     package func namesakesChanged(_ namesakes: [Namesake]) {}
     package var processRun: ProcessRun { .unknown }
-    package func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? { nil }
+    package func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? { nil }
     package func reached(_ member: Member, processRun: ProcessRun) {}
-    package func refusedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {}
+    package func rejectedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {}
     package func unreachable(_ id: NodeID, _ reason: String) {}
 }
 

@@ -90,10 +90,10 @@ package final class ClusterRecovery {
     ) throws -> (StorageError?, Incarnation) {
         do {
             guard let store, let mark = try store.read() else { return (nil, .unknown) }
-            let refusal = mark.refusal(of: found, of: node, location: store.location, data: data)
-            if let refusal, refusal.code != .amnesiac { throw refusal }
+            let rejection = mark.rejection(of: found, of: node, location: store.location, data: data)
+            if let rejection, rejection.code != .amnesiac { throw rejection }
             // A node that never had a cluster has neither voted nor stored an entry.
-            return (mark.cluster == nil ? nil : refusal, mark.member.incarnation)
+            return (mark.cluster == nil ? nil : rejection, mark.member.incarnation)
         } catch let error as StorageError where error.code == .corrupt {
             // A corrupt mark proves nothing.
             return (nil, .unknown)

@@ -65,8 +65,8 @@ package final class MarkedStorage: CompleteStorage {
     package func recover() throws -> RecoveredLog {
         var recovered = try inner.recover()
         let mark = try readMark()
-        let refusal = mark?.refusal(of: recovered, of: node, location: store.location, data: inner.place?.path)
-        if let mark, let error = refusal {
+        let rejection = mark?.rejection(of: recovered, of: node, location: store.location, data: inner.place?.path)
+        if let mark, let error = rejection {
             guard error.code == .amnesiac else { throw error }
             recovered.amnesia = Amnesia(mark: mark, error: error)
         }

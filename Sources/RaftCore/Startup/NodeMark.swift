@@ -107,7 +107,7 @@ extension NodeMark {
     /// - Parameters:
     ///   - location: The location of the mark, for the message.
     ///   - data: The data directory, for the message.
-    package func refusal(
+    package func rejection(
         of recovered: RecoveredLog, of node: NodeID, location: String, data: String? = nil
     ) -> StorageError? {
         guard member.id == node else {

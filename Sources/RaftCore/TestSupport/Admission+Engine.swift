@@ -5,7 +5,7 @@ extension Admission {
     /// - Returns: The number of appended commands, and the reason why the others were rejected.
     package static func propose(
         _ commands: [[UInt8]], to engine: inout RaftEngine, at now: Instant
-    ) -> (count: Int, refusal: Reason?) {
+    ) -> (count: Int, rejection: Reason?) {
         var conditions = Conditions(&engine)
         var verdict = Verdict.append
         let admitted = commands.prefix { command in

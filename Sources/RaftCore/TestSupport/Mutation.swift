@@ -101,7 +101,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case recoverInTwoCommits
     // The transport on sockets.
     case deliverBeforeHandshake, acceptOtherName, acceptOtherCluster, believeSender, deliverToFormerIncarnation
-    case carryAllWithoutCluster, ignoreRefusals, skipFrameChecksum, unboundedFrames, admitAnyUser
+    case carryAllWithoutCluster, ignoreRejections, skipFrameChecksum, unboundedFrames, admitAnyUser
     case unboundedQueue, keepForOfflinePeers, redialWithoutPause
 
     /// Whether this build was made from the copy of the sources that has the switches.

@@ -99,7 +99,7 @@ struct ConfiguredGateway: Sendable {
         options.listener.sockets.allowInsecureTCP = allowInsecureTCP
         options.listener.sockets.maximumConnections = budget.clients(
             wanted: maximumConnections, by: key("maximumConnections"), tracer: context.tracer)
-        options.listener.sockets.admit = { raft.refusal(ofClient: $0) }
+        options.listener.sockets.admit = { raft.rejection(ofClient: $0) }
         options.listener.sockets.tracer = context.tracer
         return options
     }

@@ -33,7 +33,7 @@ public protocol Gateway: Sendable {
     /// byte.
     /// - Parameter reason: One line with the cause and the remedy, such as the setting that would admit the client.
     /// - Throws: An error to close the channel at once. The daemon logs it.
-    func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws
+    func configureForRejection(_ channel: any Channel, reason: String, meter: GatewayMeter) throws
 
     /// Runs the gateway's background work. Default: nothing.
     ///
@@ -48,11 +48,11 @@ extension Gateway {
     public func run() async throws {}
 
     public func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws {
-        try channel.pipeline.syncOperations.addHandler(RefusalHandler.unavailable)
+        try channel.pipeline.syncOperations.addHandler(RejectionHandler.unavailable)
     }
 
-    public func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
-        try channel.pipeline.syncOperations.addHandler(RefusalHandler(status: "403 Forbidden", body: reason + "\n"))
+    public func configureForRejection(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
+        try channel.pipeline.syncOperations.addHandler(RejectionHandler(status: "403 Forbidden", body: reason + "\n"))
     }
 }
 

@@ -19,7 +19,7 @@ final class GatewayConnection: ChannelDuplexHandler {
         let roles: GatewayRoles
     }
 
-    private enum Phase { case open, quiescing, refused }
+    private enum Phase { case open, quiescing, rejected }
 
     private let connection: Listener.Connection
     private let decision: GatewayRoles.Decision
@@ -43,7 +43,7 @@ final class GatewayConnection: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let changed = event as? RolesChanged {
             guard changed.roles.decide(on: connection) != decision else { return }
-            return refuse("a reload has changed its role, so it must connect again")
+            return reject("a reload has changed its role, so it must connect again")
         }
         let isReplaced = if case .replaced? = event as? CertificateEvent { true } else { false }
         if let closed = event as? GatewayClosed { close(after: closed.timeout) }
@@ -58,7 +58,7 @@ final class GatewayConnection: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         checkMember()
-        if phase != .refused { context.fireChannelRead(data) }
+        if phase != .rejected { context.fireChannelRead(data) }
     }
 
     func flush(context: ChannelHandlerContext) {
@@ -68,8 +68,8 @@ final class GatewayConnection: ChannelDuplexHandler {
     }
 
     private func checkMember() {
-        guard let member, phase != .refused, let refusal = admit(member) else { return }
-        refuse("the certificate of \(member) is not accepted: \(refusal)")
+        guard let member, phase != .rejected, let rejection = admit(member) else { return }
+        reject("the certificate of \(member) is not accepted: \(rejection)")
     }
 
     /// Closes the connection later, whatever the gateway does. Only the first call has an effect.
@@ -80,9 +80,9 @@ final class GatewayConnection: ChannelDuplexHandler {
     }
 
     /// Logs the reason and closes the connection. The gateway gets no further byte.
-    func refuse(_ reason: String) {
-        phase = .refused
-        connection.logRefusal(reason)
+    func reject(_ reason: String) {
+        phase = .rejected
+        connection.logRejection(reason)
         connection.close()
     }
 }

@@ -9,7 +9,7 @@ struct GatewayRoles: Equatable, Sendable {
     enum Decision: Equatable {
         case admit(ClientRole)
         /// The reason is the end of a sentence about the client, such as “has no certificate”.
-        case refuse(reason: String)
+        case reject(reason: String)
     }
 
     /// A role in the settings.
@@ -66,14 +66,14 @@ struct GatewayRoles: Equatable, Sendable {
     /// Returns the role of a connection's client, or the setting that would give it one.
     func decide(on connection: Listener.Connection) -> Decision {
         func admit(_ role: ClientRole?, else reason: @autoclosure () -> String) -> Decision {
-            role.map { .admit($0) } ?? .refuse(reason: reason())
+            role.map { .admit($0) } ?? .reject(reason: reason())
         }
         switch connection.tlsClient {
         case nil:
             let role = defaultGrant == nil ? connection.role : defaultRole
             return admit(role, else: "does not use TLS, and so has no role: change \(defaultKey)")
         case .anonymous: return admit(defaultRole, else: "has no certificate, and so no role: set \(defaultKey)")
-        case .refused(let reason): return .refuse(reason: reason)
+        case .rejected(let reason): return .reject(reason: reason)
         case .certified(let name, let owner, let ignoredOwner):
             let note = ignoredOwner.map { "; \($0) counts only from an authority in tls.authorities" } ?? ""
             let role = owner?.role ?? defaultRole

@@ -31,7 +31,7 @@ public final class GatewayServer: Service {
             roles = GatewayRoles(section: "gateways.\(name)")
             listener = Listener.Options(
                 names: ("a client of gateway \(name)", "clients of gateway \(name)"),
-                overflow: .refuse(advice: "raise gateways.\(name).maximumConnections"))
+                overflow: .reject(advice: "raise gateways.\(name).maximumConnections"))
             listener.sockets.maximumConnections = 512
             listener.sockets.allowsLoopback = true
             listener.sockets.isPaused = true
@@ -42,7 +42,7 @@ public final class GatewayServer: Service {
     /// The longest life of a connection while the gateway is closed. Its requests may wait for a disk that hangs.
     private static let timeoutWhileClosed = TimeAmount.seconds(2)
     /// The time in which a rejected client can learn the reason.
-    private static let timeoutOfRefusal = TimeAmount.seconds(2)
+    private static let rejectionTimeout = TimeAmount.seconds(2)
 
     /// The threads of each gateway, by its name and their number. So it delays neither heartbeats nor another gateway.
     ///
@@ -105,25 +105,25 @@ public final class GatewayServer: Service {
         do {
             let meter = options.meters.addConnection(channel)
             func guardAgainstWebPages() throws {
-                let webPages = WebPageGuard { connection.logRefusal($0) }
+                let webPages = WebPageGuard { connection.logRejection($0) }
                 try channel.pipeline.syncOperations.addHandler(webPages, position: .before(handler))
             }
             var client: GatewayClient
             switch decision {
             case .admit(let role):
                 client = GatewayClient(role: role, applicationProtocol: connection.applicationProtocol)
-            case .refuse(let reason):
+            case .reject(let reason):
                 if let gateway = gateway as? any AuthenticatingGateway, gateway.hasCredentials, connection.isAnonymous {
                     try guardAgainstWebPages()
                     guard isOpen.load(ordering: .sequentiallyConsistent) else {
                         handler.close(after: Self.timeoutWhileClosed)
-                        return try channel.pipeline.syncOperations.addHandler(RefusalHandler.unavailable)
+                        return try channel.pipeline.syncOperations.addHandler(RejectionHandler.unavailable)
                     }
                     return try gateway.configureWithoutRole(channel, meter: meter)
                 }
-                connection.logRefusal(becauseClient: reason)
-                handler.close(after: Self.timeoutOfRefusal)
-                return try gateway.configureForRefusal(channel, reason: "this client \(reason)", meter: meter)
+                connection.logRejection(becauseClient: reason)
+                handler.close(after: Self.rejectionTimeout)
+                return try gateway.configureForRejection(channel, reason: "this client \(reason)", meter: meter)
             }
             client.meter = meter
             if case .certified(let name, _, _) = connection.tlsClient {
@@ -138,7 +138,7 @@ public final class GatewayServer: Service {
             }
             try gateway.configure(channel, for: client)
         } catch {
-            handler.refuse("\(error)".onOneLine)
+            handler.reject("\(error)".onOneLine)
         }
     }
 
@@ -193,7 +193,7 @@ extension Listener.Connection {
     fileprivate var isAnonymous: Bool {
         switch tlsClient {
         case nil, .anonymous: true
-        case .refused, .certified: false
+        case .rejected, .certified: false
         }
     }
 }
@@ -205,7 +205,7 @@ extension GatewayServer: ProblemReporter {
         let (used, limit) = listener.slots
         guard used >= limit - limit / 10 else { return own }
         let crowded = RaftProblem(
-            "\(used) of \(limit) connections are in use" + (used >= limit ? ", so new clients are refused" : ""),
+            "\(used) of \(limit) connections are in use" + (used >= limit ? ", so new clients are rejected" : ""),
             advice: "close idle clients, or raise gateways.\(options.name).maximumConnections and the limit of open "
                 + "files")
         return [crowded] + own

@@ -14,23 +14,23 @@ final class WebPageGuard: ChannelInboundHandler, RemovableChannelHandler {
         case version(matched: Int)
         case name(matched: Int)
         case restOfLine
-        case passed, refused
+        case passed, rejected
     }
 
     private static let version = Array("HTTP/1.".utf8)
     private static let origin = Array("origin:".utf8)
     private static let reason = "the request has the header Origin: web pages need a client certificate here"
 
-    private let logRefusal: (String) -> Void
+    private let logRejection: (String) -> Void
     private var phase = Phase.method
 
-    init(logRefusal: @escaping (String) -> Void) { self.logRefusal = logRefusal }
+    init(logRejection: @escaping (String) -> Void) { self.logRejection = logRejection }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard phase != .refused else { return }
+        guard phase != .rejected else { return }
         for byte in unwrapInboundIn(data).readableBytesView {
             phase = nextPhase(after: byte)
-            if phase == .refused { return refuse(context) }
+            if phase == .rejected { return reject(context) }
             if phase == .passed { break }
         }
         context.fireChannelRead(data)
@@ -50,14 +50,14 @@ final class WebPageGuard: ChannelInboundHandler, RemovableChannelHandler {
             // An empty line ends the head.
             if byte == newline || byte == UInt8(ascii: "\r") { return .passed }
             guard byte | 0x20 == Self.origin[matched] else { return .restOfLine }
-            return matched + 1 == Self.origin.count ? .refused : .name(matched: matched + 1)
+            return matched + 1 == Self.origin.count ? .rejected : .name(matched: matched + 1)
         case .restOfLine: return byte == newline ? .name(matched: 0) : .restOfLine
-        case .passed, .refused: return phase
+        case .passed, .rejected: return phase
         }
     }
 
-    private func refuse(_ context: ChannelHandlerContext) {
-        logRefusal(Self.reason)
+    private func reject(_ context: ChannelHandlerContext) {
+        logRejection(Self.reason)
         let body = "{\"message\":\"\(Self.reason)\"}\n"
         let response =
             "HTTP/1.1 403 Forbidden\r\nContent-Type: application/json\r\nContent-Length: \(body.utf8.count)\r\n"

@@ -89,14 +89,14 @@ final class MetricsConnection: ChannelInboundHandler {
             }
             return answer(server.source?.readiness(query == "voter") ?? .starting(isPassing: false))
         }
-        if let refusal {
-            connection.logRefusal(refusal)
-            return answer(.forbidden, refusal + "\n")
+        if let rejection {
+            connection.logRejection(rejection)
+            return answer(.forbidden, rejection + "\n")
         }
         // Collectors find a node under names that it cannot know. A request without a Host is not from a browser.
         if path != "/metrics", !request.headers["host"].allSatisfy(server.hosts.allows) {
             let reason = "the header Host is not a name of this node: use an IP address, or add it to metrics.hosts"
-            connection.logRefusal(reason)
+            connection.logRejection(reason)
             return answer(.forbidden, reason + "\n")
         }
         guard server.beginRequest() else { return answer(.serviceUnavailable, "too many requests: retry later\n") }
@@ -113,8 +113,8 @@ final class MetricsConnection: ChannelInboundHandler {
     }
 
     /// The reason why the client may use only the probes; nil if it may use everything. Each role includes `read`.
-    private var refusal: String? {
-        if let owner = connection.owner { return server.source?.refusal(owner) }
+    private var rejection: String? {
+        if let owner = connection.owner { return server.source?.rejection(owner) }
         return connection.role == nil ? "the client has no certificate: use one with the role read" : nil
     }
 

@@ -11,7 +11,7 @@ struct MetricsSource: Sendable {
     /// Returns the data of the page; nil if the node has none that is recent.
     var cluster: @Sendable () -> String?
     /// Returns why the owner of a certificate may not read the metrics and the page, or nil.
-    var refusal: @Sendable (CertifiedIdentity) -> String?
+    var rejection: @Sendable (CertifiedIdentity) -> String?
     /// The gateways that add series and probes.
     var gateways: [any MonitoredGateway] = []
 }
@@ -23,6 +23,6 @@ extension MetricsSource {
         self.init(
             liveness: { service.liveness }, readiness: { service.metrics.health.readiness(asVoter: $0) },
             metrics: { service.metrics.reports.get($0) }, cluster: { document.text },
-            refusal: { raft.refusal(ofClient: $0) }, gateways: gateways)
+            rejection: { raft.rejection(ofClient: $0) }, gateways: gateways)
     }
 }

@@ -11,13 +11,13 @@ extension DaemonNode {
         /// The keys whose new values take effect after a restart.
         package var deferred: [String] = []
         /// The mistake in the configuration, because of which nothing was changed; nil if there is none.
-        package var refusal: String?
+        package var rejection: String?
         /// Everything that was not reloaded, each with its reason: the settings, certificates, or credentials.
         var problems: [String] = []
 
         /// The result in one line.
         package var description: String {
-            if let refusal { return "the settings were not changed: \(refusal)" }
+            if let rejection { return "the settings were not changed: \(rejection)" }
             var parts: [String] = []
             if !adopted.isEmpty { parts.append("in effect now: \(adopted.joined(separator: ", "))") }
             if !deferred.isEmpty { parts.append("in effect after a restart: \(deferred.joined(separator: ", "))") }
@@ -47,10 +47,10 @@ extension DaemonNode {
             outcome = try adopt(load())
             tracer.notice(.settingsReloaded, "\(outcome)", fields: [])
         } catch {
-            outcome.refusal = "\(error)".onOneLine
-            tracer.error(.settingsRefused, "\(outcome)", fields: [.reason("\(error)".onOneLine)])
+            outcome.rejection = "\(error)".onOneLine
+            tracer.error(.settingsRejected, "\(outcome)", fields: [.reason("\(error)".onOneLine)])
         }
-        var problems = outcome.refusal.map { ["settings not reloaded: \($0)"] } ?? []
+        var problems = outcome.rejection.map { ["settings not reloaded: \($0)"] } ?? []
         for each in certificates {
             do {
                 try each.reload()
@@ -69,7 +69,7 @@ extension DaemonNode {
                 let reason = "\(error)".onOneLine
                 problems.append("credentials of gateway \(name) not reloaded: \(reason)")
                 tracer.error(
-                    .settingsRefused, "the old credentials of gateway \(name) stay in use: \(reason)",
+                    .settingsRejected, "the old credentials of gateway \(name) stay in use: \(reason)",
                     fields: [.reason(reason)])
             }
         }

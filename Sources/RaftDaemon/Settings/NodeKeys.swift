@@ -60,7 +60,7 @@ extension SettingsTable {
             SettingKey(
                 "clients.maximumConnections", .integer(in: 1...1 << 20),
                 default: .integer(ClientLimits().maximumConnections),
-                summary: "The maximum number of connected clients; further clients are refused"),
+                summary: "The maximum number of connected clients; further clients are rejected"),
             SettingKey(
                 "clients.drain", .duration(in: .zero...minute), default: "5s",
                 summary: "How long a stopping node waits for pending answers"),
@@ -83,7 +83,7 @@ extension SettingsTable {
                 },
                 default: [],
                 summary:
-                    "Revoked keys of members, clients or certificate authorities; their certificates are refused, and "
+                    "Revoked keys of members, clients or certificate authorities; their certificates are rejected, and "
                     + "a reload closes their connections"),
             SettingKey(
                 "tls.maximumAge", .duration(in: .seconds(1)...hour * 24), default: "1h",

@@ -217,7 +217,7 @@ extension NodeSettings {
                 add(
                     gateway.key("tls.clientCertificates"),
                     "is \(gateway.clientCertificates): anybody who connects without a certificate "
-                        + (outcome ?? "is refused, unless you set \(gateway.key("defaultRole"))"))
+                        + (outcome ?? "is rejected, unless you set \(gateway.key("defaultRole"))"))
             }
         }
         if tls != nil {

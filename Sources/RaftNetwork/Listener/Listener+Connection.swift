@@ -21,15 +21,15 @@ extension Listener {
         package func protectFromEviction() { listener.protectFromEviction(channel) }
 
         /// Logs why the client is rejected. The connection stays open, so that the protocol can tell the client.
-        package func logRefusal(_ reason: String) {
+        package func logRejection(_ reason: String) {
             let sender = channel.remoteAddress?.ipAddress
-            listener.logRefusal(sender.map { "\(reason) (from \($0))" } ?? reason, from: sender, at: address)
+            listener.logRejection(sender.map { "\(reason) (from \($0))" } ?? reason, from: sender, at: address)
         }
 
         /// Logs why the client is rejected, from a phrase about it such as “has no certificate”.
-        package func logRefusal(becauseClient phrase: String) {
+        package func logRejection(becauseClient phrase: String) {
             let sender = channel.remoteAddress?.ipAddress
-            listener.logRefusal("\(sender ?? "it") \(phrase)", from: sender, at: address)
+            listener.logRejection("\(sender ?? "it") \(phrase)", from: sender, at: address)
         }
 
         /// Closes the socket at once. It waits neither for a handler nor for the farewell of TLS, by which a client
@@ -79,7 +79,7 @@ final class ClientIdentifier: ChannelInboundHandler, RemovableChannelHandler {
         do {
             try serve(connection)
         } catch {
-            connection.logRefusal("\(error)")
+            connection.logRejection("\(error)")
             connection.close()
         }
     }

@@ -27,7 +27,7 @@ package final class Listener: Sendable {
         /// The role of clients on connections without TLS.
         package var roleWithoutTLS = ClientRole.operate
         /// Called for each rejection, also for those that are not logged.
-        package var onRefusal: @Sendable () -> Void = {}
+        package var onRejection: @Sendable () -> Void = {}
 
         package init(names: (one: String, many: String), overflow: Overflow) {
             self.names = names
@@ -38,7 +38,7 @@ package final class Listener: Sendable {
 
     package enum Overflow: Sendable {
         /// Closes the new connection, and logs the advice.
-        case refuse(advice: String)
+        case reject(advice: String)
         /// Closes the oldest connection that has not called ``Connection/protectFromEviction()``; silent ones first.
         case evictOldest
     }
@@ -57,7 +57,7 @@ package final class Listener: Sendable {
         var connections: [ObjectIdentifier: Entry] = [:]
         var maximumConnections: Int
         var arrivals: UInt64 = 0
-        var refusals = RefusalLimit()
+        var rejections = RejectionLogLimit()
         var isDraining = false
         /// The promises to fulfil when no connection is left.
         var drains: [EventLoopPromise<Void>] = []
@@ -101,7 +101,7 @@ package final class Listener: Sendable {
         let hasTLS = socketOptions.certificates(for: address) != nil
         let socket = try await SocketListener.listen(
             on: address, eventLoops: eventLoops, options: socketOptions,
-            refused: { self.logRefusal($0, from: $1, at: name) },
+            rejected: { self.logRejection($0, from: $1, at: name) },
             initializer: { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try self.accept(channel, at: name, hasTLS: hasTLS, serve: serve)
@@ -147,7 +147,7 @@ package final class Listener: Sendable {
         switch admission {
         case .draining: throw ChannelError.ioOnClosedChannel
         case .full(let reason):
-            Connection(channel: channel, address: address, listener: self).logRefusal(reason)
+            Connection(channel: channel, address: address, listener: self).logRejection(reason)
             throw TransportError(reason)
         case .admitted(let evicted): evicted?.closeSocket()
         }
@@ -180,7 +180,7 @@ package final class Listener: Sendable {
         guard !state.isDraining else { return .draining }
         guard state.connections.count >= state.maximumConnections else { return .admitted(evicted: nil) }
         let problem = "\(state.connections.count) clients are connected already"
-        if case .refuse(let advice) = options.overflow { return .full(reason: "\(problem): \(advice)") }
+        if case .reject(let advice) = options.overflow { return .full(reason: "\(problem): \(advice)") }
         let candidates = state.connections.compactMap { id, entry in
             entry.evictionOrder.map { (id: id, order: $0, isSilent: entry.isSilent) }
         }.sorted { $0.order < $1.order }
@@ -208,11 +208,11 @@ package final class Listener: Sendable {
 
     /// Logs why a client was rejected, unless too many were in this minute.
     /// - Parameter sender: The IP address of the client, which `reason` names already.
-    func logRefusal(_ reason: String, from sender: String?, at address: String) {
-        options.onRefusal()
-        guard let unlogged = state.withLock({ $0.refusals.next(reason, from: sender) }) else { return }
+    func logRejection(_ reason: String, from sender: String?, at address: String) {
+        options.onRejection()
+        guard let unlogged = state.withLock({ $0.rejections.next(reason, from: sender) }) else { return }
         options.sockets.tracer.event(
-            .clientRefused, "\(options.names.one) was refused: \(reason)",
+            .clientRejected, "\(options.names.one) was rejected: \(reason)",
             fields: [.address(address), .reason(reason)] + (unlogged > 0 ? [.count(unlogged)] : []))
     }
 

@@ -5,7 +5,7 @@ import RaftPlatform
 /// TCP sockets. Rule N3 allows them only with TLS, or if the options say so.
 package enum InternetAddress {
     /// Returns why this address may not be used, or nil.
-    package static func refusal(of address: RaftAddress, isTCPAllowed: Bool) -> TransportError? {
+    package static func rejection(of address: RaftAddress, isTCPAllowed: Bool) -> TransportError? {
         guard case .tcp = address.kind, !isTCPAllowed else { return nil }
         let others = address.isLoopback ? "any user of this host" : "anybody on the network"
         return TransportError(

@@ -64,23 +64,23 @@ package enum SocketListener {
     ///
     /// - Parameters:
     ///   - eventLoops: One event loop, or a group whose loops get the connections round robin.
-    ///   - refused: Receives the reason, in one line, when a process may not connect or not continue, for example
+    ///   - rejected: Receives the reason, in one line, when a process may not connect or not continue, for example
     ///     because of its certificate, and its IP address. Called on the event loop of the connection.
     ///   - initializer: Prepares each accepted channel.
     /// - Throws: `TransportError`, one line that says what to do.
     package static func listen(
         on address: RaftAddress, eventLoops: any EventLoopGroup, options: Options,
-        refused: @escaping @Sendable (_ reason: String, _ sender: String?) -> Void,
+        rejected: @escaping @Sendable (_ reason: String, _ sender: String?) -> Void,
         initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) async throws -> ListeningSocket {
         let isTCPAllowed =
             options.allowInsecureTCP || options.certificates != nil || options.allowsLoopback && address.isLoopback
-        if let refusal = InternetAddress.refusal(of: address, isTCPAllowed: isTCPAllowed) { throw refusal }
+        if let rejection = InternetAddress.rejection(of: address, isTCPAllowed: isTCPAllowed) { throw rejection }
         let tls = options.certificates(for: address).map {
             TLSListener(
                 $0, maximumHandshakes: min(256, max(1, options.maximumConnections / 4)),
                 applicationProtocols: options.applicationProtocols, clientCertificates: options.clientCertificates,
-                defersAdmission: options.defersAdmission, admit: options.admit, refused: refused)
+                defersAdmission: options.defersAdmission, admit: options.admit, rejected: rejected)
         }
         let (descriptor, file) = try open(address, options)
         // Not left to NIO, which on an error does not give the descriptor back. An inherited socket is listened on
@@ -116,7 +116,7 @@ package enum SocketListener {
                     if credentials.isAllowed(allowedUserIDs: allowed) { return initializer(channel) }
                     // Without the id of the process, so that repeated attempts of one program have the same text.
                     let reason = "a process of user \(credentials.userID) may not connect to \(address)"
-                    refused(reason, nil)
+                    rejected(reason, nil)
                     // NIO closes a channel whose initializer fails.
                     return channel.eventLoop.makeFailedFuture(TransportError(reason))
                 }

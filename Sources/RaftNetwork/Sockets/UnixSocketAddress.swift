@@ -7,13 +7,13 @@ package struct UnixSocketAddress: Sendable {
     private var address = sockaddr_un()
     private let length: socklen_t
     /// The error for an address that only other systems can use. macOS has shorter paths, and no abstract names.
-    private var refusal: SystemError?
+    private var rejection: SystemError?
 
     package init(_ name: String, isAbstract: Bool) {
         address.sun_family = sa_family_t(AF_UNIX)
         let bytes = Array(name.utf8.prefix(MemoryLayout.size(ofValue: address.sun_path) - 1))
-        if bytes.count < name.utf8.count { refusal = SystemError(code: ENAMETOOLONG) }
-        if isAbstract, !Platform.hasAbstractSockets { refusal = SystemError(code: EAFNOSUPPORT) }
+        if bytes.count < name.utf8.count { rejection = SystemError(code: ENAMETOOLONG) }
+        if isAbstract, !Platform.hasAbstractSockets { rejection = SystemError(code: EAFNOSUPPORT) }
         withUnsafeMutableBytes(of: &address.sun_path) { $0[(isAbstract ? 1 : 0)...].copyBytes(from: bytes) }
         // Abstract: a zero in front and none behind. A path: none in front and one behind.
         let offset = MemoryLayout<sockaddr_un>.size - MemoryLayout.size(ofValue: address.sun_path)
@@ -49,7 +49,7 @@ package struct UnixSocketAddress: Sendable {
 
     /// Creates a non-blocking socket for this address. Throws if this system cannot use the address.
     package func makeSocket() throws(SystemError) -> CInt {
-        if let refusal { throw refusal }
+        if let rejection { throw rejection }
         let descriptor = Platform.makeSocket(family: AF_UNIX)
         guard descriptor >= 0 else { throw .last() }
         return descriptor

@@ -40,7 +40,7 @@ struct CertificatePath: Sendable {
     /// BoringSSL also finds an authority whose name is spelled or encoded in another way.
     var gap: String? {
         guard !authorities.certificates.contains(top) else { return nil }
-        return refusal(
+        return rejection(
             of: top, "encodes the name of its issuer differently from \(authorities.file): issue it again")
     }
 
@@ -64,7 +64,7 @@ struct CertificatePath: Sendable {
     /// before that is verified.
     var defectForClients: String? {
         for issuer in issuers where !authorities.certificates.contains(issuer) {
-            if let defect = issuer.defect(forServer: false, isLeaf: false) { return refusal(of: issuer, defect) }
+            if let defect = issuer.defect(forServer: false, isLeaf: false) { return rejection(of: issuer, defect) }
         }
         return nil
     }
@@ -90,11 +90,11 @@ struct CertificatePath: Sendable {
     func invalidity(of certificate: CertificateFields, at now: Int64) -> String? {
         if now > certificate.notAfter {
             let advice = certificate == leaf ? ": replace it there" : ": renew that authority"
-            return refusal(
+            return rejection(
                 of: certificate, "expired on \(CertificateFields.date(certificate.notAfter))\(advice)")
         }
         guard now < certificate.notBefore else { return nil }
-        return refusal(
+        return rejection(
             of: certificate,
             "is not valid before \(CertificateFields.date(certificate.notBefore)): wait, or check the clocks")
     }
@@ -103,13 +103,13 @@ struct CertificatePath: Sendable {
     func revocation(by revoked: Set<KeyFingerprint>) -> String? {
         guard !revoked.isEmpty, let stolen = ([leaf] + issuers).first(where: { revoked.contains($0.fingerprint) })
         else { return nil }
-        return refusal(
+        return rejection(
             of: stolen, "has the revoked key \(stolen.fingerprint): replace the key and the certificate")
     }
 
     /// Returns the reason to reject one certificate of the path.
     /// - Parameter defect: The end of a sentence after “which”.
-    func refusal(of certificate: CertificateFields, _ defect: String) -> String {
+    func rejection(of certificate: CertificateFields, _ defect: String) -> String {
         certificate == leaf
             ? "has \(leaf), which \(defect)" : "has \(leaf) from \(name(certificate)), which \(defect)"
     }

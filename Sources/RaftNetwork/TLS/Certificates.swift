@@ -39,7 +39,7 @@ package final class Certificates: Sendable {
         /// For each certificate, the number of days before its expiry at which the last warning was logged.
         var warnedDays: [Expiry: Int64] = [:]
         /// The last reason why changed files were not loaded.
-        var refusal: TransportError?
+        var rejection: TransportError?
         /// The open connections, by their gate.
         var channels: [ObjectIdentifier: any Channel] = [:]
         #if TLS
@@ -79,8 +79,8 @@ package final class Certificates: Sendable {
         let loaded = try LoadedCertificates(
             files, try FileContents(files), for: use, at: Int64(clock() / 1_000_000_000))
         let revoked = try KeyFingerprint.set(files.revokedKeys)
-        if use.isGateway, let refusal = loaded.defect ?? loaded.revocation(by: revoked) {
-            throw TransportError(refusal)
+        if use.isGateway, let rejection = loaded.defect ?? loaded.revocation(by: revoked) {
+            throw TransportError(rejection)
         }
         state = Mutex(State(loaded: loaded, revoked: revoked))
         warnOfExpiry()
@@ -130,7 +130,7 @@ package final class Certificates: Sendable {
             return (state.loaded, state.revoked)
         }
         try Self.check(loaded, of: owner, in: files)
-        if let refusal = loaded.defect ?? loaded.revocation(by: revoked) { throw TransportError(refusal) }
+        if let rejection = loaded.defect ?? loaded.revocation(by: revoked) { throw TransportError(rejection) }
     }
 
     /// Throws one line with the cause if `owner` could not connect with these files now.
@@ -145,8 +145,8 @@ package final class Certificates: Sendable {
         let use: Use = owner == nil ? .gateway(node: nil) : .cluster
         let loaded = try LoadedCertificates(files, try FileContents(files, withKey: withKey), for: use, at: now)
         if let owner { try check(loaded, of: owner, in: files) }
-        if let refusal = loaded.defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
-            throw TransportError(refusal)
+        if let rejection = loaded.defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
+            throw TransportError(rejection)
         }
     }
 
@@ -173,15 +173,15 @@ package final class Certificates: Sendable {
         let contents = try FileContents(files)
         let (present, owner, revoked) = state.withLock { ($0.loaded, $0.owner, $0.revoked) }
         guard contents != present.contents else {
-            if let refusal = present.revocation(by: revoked) { throw TransportError(refusal) }
+            if let rejection = present.revocation(by: revoked) { throw TransportError(rejection) }
             return false
         }
         let loaded = try LoadedCertificates(files, contents, for: use, at: now)
         if let owner { try Self.check(loaded, of: owner, in: files) }
         // A client that uses the certificate of a member may never have trusted its authority.
         let defect = owner != nil || present.defect == nil ? loaded.defect : nil
-        if let refusal = defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
-            throw TransportError(refusal)
+        if let rejection = defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
+            throw TransportError(rejection)
         }
         state.withLock { state in
             state.loaded = loaded
@@ -218,16 +218,16 @@ package final class Certificates: Sendable {
 
     /// Loads changed files, and warns once of each problem.
     package func look() {
-        var refusal: TransportError?
-        do throws(TransportError) { try reload() } catch { refusal = error }
+        var rejection: TransportError?
+        do throws(TransportError) { try reload() } catch { rejection = error }
         let isNew = state.withLock { state in
-            defer { state.refusal = refusal }
-            return state.refusal != refusal
+            defer { state.rejection = rejection }
+            return state.rejection != rejection
         }
-        if isNew, let refusal {
+        if isNew, let rejection {
             tracer.error(
-                .certificatesRejected, "the old certificates stay in use: \(refusal)",
-                fields: [.reason("\(refusal)")])
+                .certificatesRejected, "the old certificates stay in use: \(rejection)",
+                fields: [.reason("\(rejection)")])
         }
         warnOfExpiry()
     }
@@ -252,7 +252,7 @@ package final class Certificates: Sendable {
     private func describe(_ expiry: Expiry, at now: Int64) -> String {
         let name = expiry.authority ?? "certificate \(files.certificate)"
         let left = expiry.time - now
-        guard left > 0 else { return "\(name) has expired, and connections that need it are refused" }
+        guard left > 0 else { return "\(name) has expired, and connections that need it are rejected" }
         guard left >= 3600 else { return "\(name) expires in \(left / 60) minutes" }
         return "\(name) expires in \(left / 86_400) days and \(left / 3600 % 24) hours"
     }

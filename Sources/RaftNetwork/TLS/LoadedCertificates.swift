@@ -48,7 +48,7 @@ struct LoadedCertificates: Sendable {
         let ofServer = Verification(authorities, ofServer: true, isTrial: true)
         let ofClient = Verification(authorities, ofServer: false, isTrial: true)
         let unfit = leaf.defect(forServer: use.isGateway, isLeaf: true)
-            .map { "\(files.certificate) \(ofServer.path(of: leaf).refusal(of: leaf, $0))" }
+            .map { "\(files.certificate) \(ofServer.path(of: leaf).rejection(of: leaf, $0))" }
         let client: NIOSSLContext
         let server: ServerContexts
         do throws(TransportError) {
@@ -67,10 +67,10 @@ struct LoadedCertificates: Sendable {
             defect = unfit ?? failure
         } else if identity?.isMember != true || unfit != nil {
             defect = unfit
-        } else if let refusal = ofServer.lastingRefusal(of: leaf, at: now)
-            ?? ofClient.lastingRefusal(of: leaf, at: now) ?? ofServer.path(of: leaf).defectForClients
+        } else if let rejection = ofServer.lastingRejection(of: leaf, at: now)
+            ?? ofClient.lastingRejection(of: leaf, at: now) ?? ofServer.path(of: leaf).defectForClients
         {
-            defect = "\(files.certificate) \(refusal)"
+            defect = "\(files.certificate) \(rejection)"
         } else {
             defect = failure ?? ofServer.path(of: leaf).gap.map { "\(files.certificate) \($0)" }
         }

@@ -17,12 +17,12 @@ struct TLSFailure {
     }
 
     /// Whether this end has rejected the certificate of the other one. ``Verification`` knows why.
-    var isRefusal: Bool { isCode("CERTIFICATE_VERIFY_FAILED") }
+    var isRejection: Bool { isCode("CERTIFICATE_VERIFY_FAILED") }
 
     /// The reason why a handshake with the same files at both ends fails, as the end of a sentence about the
     /// certificate.
     var inTrial: String {
-        if isRefusal { return "has an extension that is not valid: issue it again" }
+        if isRejection { return "has an extension that is not valid: issue it again" }
         if isCode("NO_COMMON_SIGNATURE_ALGORITHMS") {
             return "has a key that is too short for TLS 1.3: issue it for an RSA key of 2048 bits or more"
         }
@@ -38,17 +38,17 @@ struct TLSFailure {
             return "has no certificate: give it one that a certificate authority in \(files.authorities) has issued"
         }
         if isCode("ALERT_CERTIFICATE_EXPIRED") {
-            return "refuses \(own): it or its authority has expired or is not valid yet, so replace that one or "
+            return "rejects \(own): it or its authority has expired or is not valid yet, so replace that one or "
                 + "check the clocks"
         }
         if isCode("ALERT_UNKNOWN_CA") {
             return
-                "refuses \(own): it does not trust the certificate authority, so add that to its CA file, or "
+                "rejects \(own): it does not trust the certificate authority, so add that to its CA file, or "
                 + "replace the certificate"
         }
         if isCode("ALERT_UNSUPPORTED_CERTIFICATE") {
             return
-                "refuses \(own): issue it with the extended key usage clientAuth, and for members also serverAuth"
+                "rejects \(own): issue it with the extended key usage clientAuth, and for members also serverAuth"
         }
         if isCode("NO_COMMON_SIGNATURE_ALGORITHMS") {
             return "does not accept the type of key in \(own): update that program, or use a key of the type P-256"
@@ -58,7 +58,7 @@ struct TLSFailure {
         }
         if isCode("NO_SHARED_CIPHER") { return "offers no cipher suite with ECDHE and AES-GCM or ChaCha20: enable one" }
         if isCode("ALERT_BAD_CERTIFICATE") {
-            return "refuses \(own): it must trust the authority, and connect to a host that the certificate names"
+            return "rejects \(own): it must trust the authority, and connect to a host that the certificate names"
         }
         if isCode("WRONG_VERSION_NUMBER", "HTTP_REQUEST") {
             return "does not use TLS: configure certificates there too"

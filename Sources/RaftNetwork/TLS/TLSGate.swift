@@ -62,7 +62,7 @@ final class TLSGate: ChannelInboundHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is KeysRevoked {
-            if let refusal = path?.revocation(by: certificates.revoked) { fail(context, refusal) }
+            if let rejection = path?.revocation(by: certificates.revoked) { fail(context, rejection) }
             return
         }
         if event is HandshakeQueue.Eviction {
@@ -86,13 +86,13 @@ final class TLSGate: ChannelInboundHandler {
 
     /// Checks the certificate of the other end after the handshake. Returns nil if it has closed the connection.
     private func identifyOtherEnd(_ context: ChannelHandlerContext) -> TLSClient? {
-        func refuse(_ reason: String) -> TLSClient? {
-            if defersAdmission { return .refused(reason: reason) }
+        func reject(_ reason: String) -> TLSClient? {
+            if defersAdmission { return .rejected(reason: reason) }
             fail(context, reason)
             return nil
         }
         guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
-            guard let listener, listener.clientCertificates != .required else { return refuse("has no certificate") }
+            guard let listener, listener.clientCertificates != .required else { return reject("has no certificate") }
             return .anonymous
         }
         // Before the list is read, so that no change of it is missed.
@@ -109,17 +109,17 @@ final class TLSGate: ChannelInboundHandler {
             return nil
         }
         // BoringSSL checks no validity period in a resumed connection, nor that of a trusted intermediate.
-        if let refusal = path.gap ?? path.invalidity(at: certificates.secondsSince1970)
+        if let rejection = path.gap ?? path.invalidity(at: certificates.secondsSince1970)
             ?? path.revocation(by: certificates.revoked)
         {
-            return refuse(refusal)
+            return reject(rejection)
         }
         if let owner = certificates.owner(of: path) {
-            if let refusal = refusal(of: owner) { return refuse("has the certificate of \(owner): \(refusal)") }
+            if let rejection = rejection(of: owner) { return reject("has the certificate of \(owner): \(rejection)") }
             self.owner = owner
         } else if !defersAdmission {
-            return refuse(
-                path.refusal(of: certificate, certificate.lackOfIdentity(members: certificates.files.members)))
+            return reject(
+                path.rejection(of: certificate, certificate.lackOfIdentity(members: certificates.files.members)))
         }
         self.path = path
         certificates.watch(path.expiriesInFile, after: replacements)
@@ -127,7 +127,7 @@ final class TLSGate: ChannelInboundHandler {
             commonName: certificate.commonName, owner: owner, ignoredOwner: owner == nil ? certificate.identity : nil)
     }
 
-    private func refusal(of identity: CertifiedIdentity) -> String? {
+    private func rejection(of identity: CertifiedIdentity) -> String? {
         if let named = identity.cluster, named != certificates.cluster {
             return certificates.cluster.map { "use a certificate of this cluster, “\($0)”" }
                 ?? "connect to it with a certificate that names its cluster"
@@ -153,17 +153,17 @@ final class TLSGate: ChannelInboundHandler {
             if listener != nil, cause == .sslError([.eofDuringHandshake]) { return }
         }
         let failure = TLSFailure(error)
-        guard failure.isRefusal, let certificate = tls.peerCertificate else {
+        guard failure.isRejection, let certificate = tls.peerCertificate else {
             return fail(context, failure.reason(at: certificates))
         }
-        fail(context, verification.refusal(of: CertificateFields(certificate), at: certificates.secondsSince1970))
+        fail(context, verification.rejection(of: CertificateFields(certificate), at: certificates.secondsSince1970))
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         if phase == .open, !hasRead, listener == nil {
             fail(
                 context,
-                "closed the connection after the TLS handshake: it may refuse the certificate of "
+                "closed the connection after the TLS handshake: it may reject the certificate of "
                     + "\(certificates.ownerName), and its log says why")
         }
         ended()
@@ -181,7 +181,7 @@ final class TLSGate: ChannelInboundHandler {
 
     private func check(_ context: ChannelHandlerContext) {
         let now = certificates.secondsSince1970
-        if let refusal = path?.invalidity(at: now) { return fail(context, refusal) }
+        if let rejection = path?.invalidity(at: now) { return fail(context, rejection) }
         if let owner, let path, certificates.owner(of: path) == nil {
             return fail(context, "has the certificate of \(owner), whose authority the node does not trust any more")
         }
@@ -218,7 +218,7 @@ final class TLSGate: ChannelInboundHandler {
         guard phase != .ended else { return }
         ended()
         if let listener {
-            listener.refused("\(other) \(reason)", other)
+            listener.rejected("\(other) \(reason)", other)
         } else {
             context.fireErrorCaught(TransportError("\(other) \(reason)"))
         }

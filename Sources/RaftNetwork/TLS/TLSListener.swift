@@ -14,7 +14,7 @@ package struct TLSListener: Sendable {
     /// Returns why the owner of a certificate may not connect, or nil.
     let admit: @Sendable (CertifiedIdentity) -> String?
     /// Receives the reason why a connection was rejected, and the IP address of its other end.
-    let refused: @Sendable (_ reason: String, _ sender: String?) -> Void
+    let rejected: @Sendable (_ reason: String, _ sender: String?) -> Void
     /// The connections on which TLS has not begun.
     let handshakes: HandshakeQueue
 
@@ -25,13 +25,13 @@ package struct TLSListener: Sendable {
     ///   - applicationProtocols: The names for ALPN, each of 1 to 255 bytes.
     ///   - admit: Returns why the owner of a certificate may not connect, such as “it needs the role write”, or nil.
     ///     The certificate is valid, and of the same cluster.
-    ///   - refused: Takes one line that names the other end, its certificate, and what would be right.
+    ///   - rejected: Takes one line that names the other end, its certificate, and what would be right.
     package init(
         _ certificates: Certificates, maximumHandshakes: Int = 256,
         timeout: Duration = .seconds(5), applicationProtocols: ApplicationProtocols? = nil,
         clientCertificates: ClientCertificates = .required, defersAdmission: Bool = false,
         admit: @escaping @Sendable (CertifiedIdentity) -> String?,
-        refused: @escaping @Sendable (_ reason: String, _ sender: String?) -> Void
+        rejected: @escaping @Sendable (_ reason: String, _ sender: String?) -> Void
     ) {
         self.certificates = certificates
         self.timeout = timeout
@@ -39,7 +39,7 @@ package struct TLSListener: Sendable {
         self.clientCertificates = clientCertificates
         self.defersAdmission = defersAdmission
         self.admit = admit
-        self.refused = refused
+        self.rejected = rejected
         handshakes = HandshakeQueue(limit: maximumHandshakes)
     }
 
@@ -113,5 +113,5 @@ package enum TLSClient: Sendable {
     /// The certificate is valid. `ignoredOwner` is a URI in it for which no authority of the cluster has signed.
     case certified(commonName: String?, owner: CertifiedIdentity?, ignoredOwner: CertifiedIdentity?)
     /// The certificate does not count. The protocol must send only the reason, and close the connection.
-    case refused(reason: String)
+    case rejected(reason: String)
 }

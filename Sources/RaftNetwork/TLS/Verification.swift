@@ -8,7 +8,7 @@ import NIOSSL
 /// trial, which has no other end.
 final class Verification {
     /// A certificate that was rejected, and those that had been accepted by then.
-    struct Refusal {
+    struct Rejection {
         let certificate: CertificateFields
         let accepted: [CertificateFields]
     }
@@ -20,7 +20,7 @@ final class Verification {
     private let isTrial: Bool
     /// The certificates that were accepted, the highest first.
     private var accepted: [CertificateFields] = []
-    private var refusals: [Refusal] = []
+    private var rejections: [Rejection] = []
 
     init(_ authorities: Authorities, ofServer: Bool, isTrial: Bool = false) {
         self.authorities = authorities
@@ -38,7 +38,7 @@ final class Verification {
     {
         let certificate = CertificateFields(checked)
         guard result == .certificateVerified, !certificate.isForbidden else {
-            refusals.append(Refusal(certificate: certificate, accepted: accepted))
+            rejections.append(Rejection(certificate: certificate, accepted: accepted))
             return isTrial && !certificate.isForbidden ? .certificateVerified : .failed
         }
         accepted.append(certificate)
@@ -54,65 +54,65 @@ final class Verification {
     var hasVerified: Bool { !accepted.isEmpty }
 
     /// Returns why the certificate `leaf` was rejected, as the end of a sentence about the other end.
-    func refusal(of leaf: CertificateFields, at now: Int64) -> String {
+    func rejection(of leaf: CertificateFields, at now: Int64) -> String {
         let path = path(of: leaf)
-        guard let refusal = refusals.first else {
-            return path.refusal(of: leaf, "has an extension that is not valid: issue it again")
+        guard let rejection = rejections.first else {
+            return path.rejection(of: leaf, "has an extension that is not valid: issue it again")
         }
-        return path.invalidity(of: refusal.certificate, at: now) ?? cause(of: refusal, in: path)
+        return path.invalidity(of: rejection.certificate, at: now) ?? cause(of: rejection, in: path)
     }
 
     /// Returns why a trial has rejected the certificate `leaf`, apart from validity periods, or nil.
-    func lastingRefusal(of leaf: CertificateFields, at now: Int64) -> String? {
+    func lastingRejection(of leaf: CertificateFields, at now: Int64) -> String? {
         // The validity period is the last thing that BoringSSL checks before it accepts a certificate.
-        let lasting = refusals.indices.first { position in
-            let certificate = refusals[position].certificate
-            let last = refusals.lastIndex { $0.certificate == certificate && !$0.accepted.contains(certificate) }
+        let lasting = rejections.indices.first { position in
+            let certificate = rejections[position].certificate
+            let last = rejections.lastIndex { $0.certificate == certificate && !$0.accepted.contains(certificate) }
             return certificate.isValid(at: now) || certificate.isForbidden || position != last
         }
-        return lasting.map { cause(of: refusals[$0], in: path(of: leaf)) }
+        return lasting.map { cause(of: rejections[$0], in: path(of: leaf)) }
     }
 
     /// Finds the cause of a rejection, which the callback does not tell.
-    private func cause(of refusal: Refusal, in path: CertificatePath) -> String {
-        let refused = refusal.certificate
-        func which(_ defect: String) -> String { path.refusal(of: refused, defect) }
-        if let defect = refused.defect(forServer: isOfServer, isLeaf: refused == path.leaf) { return which(defect) }
-        if refusal.accepted.contains(refused) {
+    private func cause(of rejection: Rejection, in path: CertificatePath) -> String {
+        let rejected = rejection.certificate
+        func which(_ defect: String) -> String { path.rejection(of: rejected, defect) }
+        if let defect = rejected.defect(forServer: isOfServer, isLeaf: rejected == path.leaf) { return which(defect) }
+        if rejection.accepted.contains(rejected) {
             return which("breaks the name constraints or the policies of its authority: use another authority")
         }
         // A root that the other end has sent along is not what is wrong.
         func leafWhich(_ defect: String) -> String {
-            path.refusal(of: refused.isSelfSigned ? path.leaf : refused, defect)
+            path.rejection(of: rejected.isSelfSigned ? path.leaf : rejected, defect)
         }
         let unknown = "no authority in \(authorities.file) has issued"
-        let name = CertificateFields.quoted(refused.issuer)
-        let namesakes = (refusal.accepted + authorities.certificates).filter { $0.subject == refused.issuer }
+        let name = CertificateFields.quoted(rejected.issuer)
+        let namesakes = (rejection.accepted + authorities.certificates).filter { $0.subject == rejected.issuer }
         guard !namesakes.isEmpty else {
             return leafWhich(
                 "\(unknown): add its issuer \(name) to that file, or append it to the certificate if it is an "
                     + "intermediate authority")
         }
         let otherSerial = leafWhich("names another serial number of the authority \(name): issue it again")
-        if refused != path.leaf, refused.isSelfSigned, namesakes.contains(where: { $0.key == refused.key }) {
+        if rejected != path.leaf, rejected.isSelfSigned, namesakes.contains(where: { $0.key == rejected.key }) {
             return otherSerial
         }
-        let named = authorities.certificates.filter { refused.names(issuer: $0) }
-        if Set(named.map(\.key)).count > 1, named.contains(where: { refused.isSigned(by: $0) }) {
+        let named = authorities.certificates.filter { rejected.names(issuer: $0) }
+        if Set(named.map(\.key)).count > 1, named.contains(where: { rejected.isSigned(by: $0) }) {
             return which(
                 "does not say which authority \(name) in \(authorities.file) has issued it: issue it again with an "
                     + "authority key identifier")
         }
-        if let issuer = namesakes.first(where: { refused.names(issuer: $0) }) {
+        if let issuer = namesakes.first(where: { rejected.names(issuer: $0) }) {
             if !issuer.hasUsableKey || !issuer.isAuthority,
                 let defect = issuer.defect(forServer: isOfServer, isLeaf: false)
             {
-                return path.refusal(of: issuer, defect)
+                return path.rejection(of: issuer, defect)
             }
-            if refused != path.leaf, refused.limitsPathLength, refusal.accepted.isEmpty {
+            if rejected != path.leaf, rejected.limitsPathLength, rejection.accepted.isEmpty {
                 return which("allows too few intermediate authorities: issue it with a greater pathlen")
             }
-        } else if namesakes.contains(where: { refused.namesKey(of: $0) }) {
+        } else if namesakes.contains(where: { rejected.namesKey(of: $0) }) {
             return otherSerial
         }
         return leafWhich(

@@ -25,7 +25,7 @@ final class ClientConnections {
     let calls: OperatorCalls
     let traceLevels: TemporaryTraceLevels
     /// Returns why the owner of a certificate may not be a client, or nil.
-    let refusal: @Sendable (CertifiedIdentity) -> String?
+    let rejection: @Sendable (CertifiedIdentity) -> String?
 
     // Each request uses these variables. As in `ServerConnection`, exclusivity needs no check at run time.
 
@@ -57,7 +57,7 @@ final class ClientConnections {
     init(
         service: any ClientService, listener: Listener, limits: ClientLimits, eventLoop: any EventLoop,
         tracer: RaftTracer, tally: ClientCounters = ClientCounters(), executor: (any TaskExecutor)? = nil,
-        refusal: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
+        rejection: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
     ) {
         self.service = service
         self.listener = listener
@@ -65,7 +65,7 @@ final class ClientConnections {
         self.eventLoop = eventLoop
         self.tracer = tracer
         self.tally = tally
-        self.refusal = refusal
+        self.rejection = rejection
         traceLevels = TemporaryTraceLevels(of: tracer, on: eventLoop, timeout: limits.traceLevelTimeout)
         var calls = OperatorCalls(tally: tally, executor: executor)
         calls.serve(SetTraceLevel.self) { [traceLevels] in try traceLevels.set($0) }

@@ -88,7 +88,7 @@ package struct ClientLimits: Hashable, Sendable {
     /// says which role it needs.
     func listenerOptions(certificates: Certificates?, tracer: RaftTracer, tally: ClientCounters) -> Listener.Options {
         var options = Listener.Options(
-            names: ("a client", "clients"), overflow: .refuse(advice: "close some, or use another node"))
+            names: ("a client", "clients"), overflow: .reject(advice: "close some, or use another node"))
         // Rejected connections stay open until the client has read the reason, so their number is limited too.
         options.sockets.maximumConnections = effectiveSockets
         options.sockets.certificates = certificates
@@ -96,7 +96,7 @@ package struct ClientLimits: Hashable, Sendable {
         options.sockets.allowedUserIDs = allowedUserIDs
         options.sockets.fileMode = fileMode
         options.sockets.tracer = tracer
-        options.onRefusal = { tally.turnedAway() }
+        options.onRejection = { tally.countRejectedConnection() }
         return options
     }
 }

@@ -33,7 +33,7 @@ package final class ClientServer: Sendable {
         self.init(
             service: RaftClientService(raft: raft, json: json, metrics: metrics, founders: founders),
             eventLoop: eventLoop, tracer: tracer, limits: limits, certificates: certificates,
-            admit: { raft.refusal(ofClient: $0) }, tally: metrics.clients)
+            admit: { raft.rejection(ofClient: $0) }, tally: metrics.clients)
     }
 
     /// - Parameters:
@@ -52,7 +52,7 @@ package final class ClientServer: Sendable {
         hub = .makeBoxSendingValue(
             ClientConnections(
                 service: service, listener: listener, limits: limits, eventLoop: eventLoop, tracer: tracer,
-                tally: tally, refusal: admit),
+                tally: tally, rejection: admit),
             eventLoop: eventLoop)
     }
 
@@ -155,7 +155,7 @@ extension Raft {
     ///
     /// A member's certificate counts only while the node is a member (rule N3). A node that does not belong to a
     /// cluster yet knows no members, and accepts all of them.
-    package func refusal(ofClient owner: CertifiedIdentity) -> String? {
+    package func rejection(ofClient owner: CertifiedIdentity) -> String? {
         guard let id = owner.member else { return nil }
         let membership = driver.observer.membership
         guard !membership.isEmpty, membership.slot(of: id) == nil else { return nil }

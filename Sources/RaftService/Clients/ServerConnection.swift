@@ -101,9 +101,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         } else {
             PeerCredentials.of(context.channel).assumeIsolated().whenSuccess { [self] in client = .process($0) }
         }
-        if hub.isDraining { return refuse(Goodbye(.stopping, "this node is shutting down")) }
+        if hub.isDraining { return reject(Goodbye(.stopping, "this node is shutting down")) }
         deadline = hub.eventLoop.assumeIsolated().scheduleTask(in: hub.limits.helloTimeout.timeAmount) { [self] in
-            refuse(Goodbye(.late, "the handshake timed out"))
+            reject(Goodbye(.late, "the handshake timed out"))
         }
     }
 
@@ -161,7 +161,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     var isReading: Bool { !isPaused }
 
-    func abortFrame(_ reason: String) { refuse(Goodbye(.overloaded, reason)) }
+    func abortFrame(_ reason: String) { reject(Goodbye(.overloaded, reason)) }
 
     func makeStreams() -> ConnectionStreams {
         let made = streams ?? ConnectionStreams(on: self)
@@ -213,8 +213,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
                 let held = decoder.heldBytes
                 guard let message = try decoder.nextFromClient() else { break }
                 handled += 1
-                if let owner, let refusal = hub.refusal(owner) {
-                    throw Goodbye(.refused, "the certificate of \(owner) is not accepted: \(refusal)")
+                if let owner, let rejection = hub.rejection(owner) {
+                    throw Goodbye(.refused, "the certificate of \(owner) is not accepted: \(rejection)")
                 }
                 switch message {
                 case .request(let id, let request):
@@ -228,9 +228,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
             }
         } catch {
             if decoder.holdsTLS {
-                return refuse(Goodbye(.format, "it uses TLS, but this address is in clear text"))
+                return reject(Goodbye(.format, "it uses TLS, but this address is in clear text"))
             }
-            return refuse(error as? Goodbye ?? Goodbye(.format, "\(error)"))
+            return reject(error as? Goodbye ?? Goodbye(.format, "\(error)"))
         }
         decoder.freeDecodedBytes()
         // A paused connection holds the frames of one read, and the client cannot change that.
@@ -314,7 +314,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         if size > 0, !hub.unread.hasCapacity { hub.checkReaders() }
         let left = outbound.readableBytes
         if left > hub.limits.maximumUnsentBytes || left > hub.limits.pausingUnsentBytes && !hub.unread.hasCapacity {
-            return refuse(Goodbye(.overloaded, "the client does not read its answers"))
+            return reject(Goodbye(.overloaded, "the client does not read its answers"))
         }
         markDirty()
     }
@@ -382,7 +382,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// Rejects new requests, and closes the connection after the last answer.
     private func drain() {
         switch phase {
-        case .handshake, .answering: refuse(Goodbye(.stopping, "this node is shutting down"))
+        case .handshake, .answering: reject(Goodbye(.stopping, "this node is shutting down"))
         case .open: leaveIfIdle()
         case .leaving, .ended: break
         }
@@ -415,12 +415,12 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         connection.close()
     }
 
-    private func refuse(_ goodbye: Goodbye) {
+    private func reject(_ goodbye: Goodbye) {
         switch phase {
         case .leaving, .ended: return
         case .handshake, .answering, .open: break
         }
-        if goodbye.reason != .stopping { connection.logRefusal(goodbye.message) }
+        if goodbye.reason != .stopping { connection.logRejection(goodbye.message) }
         leave(goodbye)
     }
 

@@ -23,7 +23,7 @@ package final class ClientCounters: Sendable {
     private let names = Mutex(ClientCounters.frames)
     private let open = Atomic<Int>(0)
     private let accepted = Atomic<UInt64>(0)
-    private let refused = Atomic<UInt64>(0)
+    private let rejectedConnections = Atomic<UInt64>(0)
     private let relays = Atomic<UInt64>(0)
 
     package init() {
@@ -54,7 +54,7 @@ package final class ClientCounters: Sendable {
 
     func disconnected() { open.wrappingSubtract(1, ordering: .relaxed) }
 
-    func turnedAway() { refused.wrappingAdd(1, ordering: .relaxed) }
+    func countRejectedConnection() { rejectedConnections.wrappingAdd(1, ordering: .relaxed) }
 
     func relayed() { relays.wrappingAdd(1, ordering: .relaxed) }
 
@@ -98,7 +98,7 @@ package final class ClientCounters: Sendable {
     func add(to report: inout MetricReport) {
         report.add(.clientConnections, UInt64(max(0, open.load(ordering: .relaxed))))
         report.add(.clientConnectionsAccepted, accepted.load(ordering: .relaxed))
-        report.add(.clientConnectionsRefused, refused.load(ordering: .relaxed))
+        report.add(.clientConnectionsRejected, rejectedConnections.load(ordering: .relaxed))
         report.add(.clientRequestsRelayed, relays.load(ordering: .relaxed))
         for (number, request) in names.withLock({ $0 }).enumerated() {
             for (position, outcome) in Self.outcomes.enumerated() {

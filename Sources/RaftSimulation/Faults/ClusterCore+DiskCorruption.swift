@@ -140,6 +140,6 @@ extension ClusterCore {
 
     private func isBehindItsMark(_ image: DiskImage, _ node: SimulatedNode) -> Bool {
         guard let mark = try? node.mark.read(), let recovered = try? image.recover() else { return false }
-        return mark.refusal(of: recovered, of: node.id, location: "") != nil
+        return mark.rejection(of: recovered, of: node.id, location: "") != nil
     }
 }

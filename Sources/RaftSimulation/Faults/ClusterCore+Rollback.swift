@@ -106,7 +106,7 @@ extension ClusterCore {
         let membership = properties.committedConfiguration.membership
         return nodes.contains { other in
             guard membership.slot(of: other.id) != nil, let driver = other.process?.driver else { return false }
-            return driver.host.refusal(of: member, processRun: run) != nil
+            return driver.host.rejection(of: member, processRun: run) != nil
                 || driver.engine.progress.contains { $0.member == member && $0.isSuspect }
         }
     }

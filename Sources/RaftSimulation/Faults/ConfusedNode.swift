@@ -14,7 +14,7 @@ final class ConfusedNode {
         case laterRun, nextIncarnation
         /// It listens at the address of a member and rejects connections, because the others have lost data or for
         /// another reason.
-        case amnesia, refusal
+        case amnesia, rejection
         case removal, adoption, outdatedIncarnation
         /// It sends a message of a term that no cluster reaches.
         case leap
@@ -61,7 +61,7 @@ final class ConfusedNode {
             now, .fault("a confused node talks to node \(node.id) as \(name): \(word.rawValue)"))
         switch word {
         case .laterRun, .nextIncarnation: if let other { performHandshake(node, as: other, saying: word, &random) }
-        case .amnesia, .refusal: refuse(node, word)
+        case .amnesia, .rejection: reject(node, word)
         case .newerFormat:
             let term = node.process?.driver?.engine.term ?? .zero
             node.process?.receiver?.receivedFromTheFuture(
@@ -85,15 +85,15 @@ final class ConfusedNode {
     }
 
     /// Rejects connections, always at the address of the same member. A second one would be believed (rule N6).
-    private func refuse(_ node: SimulatedNode, _ word: Word) {
+    private func reject(_ node: SimulatedNode, _ word: Word) {
         var random = SeededRandom(seed: core.seed, of: .confusedNode)
         let other = random.pick(core.nodes)
         guard other !== node, let receiver = node.process?.receiver else { return }
         // For all codes except one, the transport reports no more than this.
-        receiver.unreachable(other.id, "memory:\(other.id) refuses to talk to this node")
+        receiver.unreachable(other.id, "memory:\(other.id) rejects to talk to this node")
         if word == .amnesia {
             let claim = AmnesiaClaim("node \(node.id) shows start 1, and start 9 was seen before")
-            receiver.refusedAsAmnesiac(by: other.id, claim)
+            receiver.rejectedAsAmnesiac(by: other.id, claim)
         }
         // The node then retries and finds the real member.
         core.world.after(50_000_000) { [unowned self] in core.performHandshake(node, other) }
@@ -132,7 +132,7 @@ final class ConfusedNode {
     ) {
         guard let receiver = node.process?.receiver, let own = node.process?.identity,
             own.cluster == nil || cluster == nil || own.cluster == cluster,
-            receiver.refusal(of: member, processRun: run) == nil
+            receiver.rejection(of: member, processRun: run) == nil
         else { return }
         receiver.connected(member, clientAddresses: [])
         if let envelope, envelope.isFormation || cluster != nil && own.cluster == cluster {

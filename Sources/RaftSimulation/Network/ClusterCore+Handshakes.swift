@@ -12,12 +12,12 @@ extension ClusterCore {
         contacts.set(one, two, isConnected: true)
         reportNamesakes()
         guard own.cluster == nil || other.cluster == nil || own.cluster == other.cluster else { return }
-        let toOne = there.refusal(of: own.member, processRun: here.processRun)
-        let toTwo = here.refusal(of: other.member, processRun: there.processRun)
+        let toOne = there.rejection(of: own.member, processRun: here.processRun)
+        let toTwo = here.rejection(of: other.member, processRun: there.processRun)
         let isFine = toOne == nil && toTwo == nil
         handshakes.set(one, two, isConnected: isFine)
-        if let toOne { here.refusedAsAmnesiac(by: second.id, toOne) }
-        if let toTwo { there.refusedAsAmnesiac(by: first.id, toTwo) }
+        if let toOne { here.rejectedAsAmnesiac(by: second.id, toOne) }
+        if let toTwo { there.rejectedAsAmnesiac(by: first.id, toTwo) }
         guard isFine else {
             // A transport retries. The other kinds of data loss are decided by the first handshakes.
             guard first.restoredVolume != nil || second.restoredVolume != nil else { return }
@@ -65,7 +65,7 @@ extension ClusterCore {
             let host = process.driver?.host
         else { return false }
         let next = ProcessRun(startCounter: hard.startCounter + 1, nonce: 0, term: hard.term)
-        guard host.refusal(of: hard.member, processRun: next) != nil else { return false }
+        guard host.rejection(of: hard.member, processRun: next) != nil else { return false }
         // A node believes only members that it knows. A node that is the only voter believes no other node (rule N6).
         guard let membership = image.membership else { return true }
         return membership.slot(of: other.id) != nil && (membership.isJoint || membership.voters != [node.id])

@@ -143,7 +143,7 @@ extension SafetyProperties {
     func stopped(_ node: SimulatedNode, _ reason: String, code: StorageError.Code?) {
         let member = node.process?.driver?.engine.member
         if code == .amnesiac, member.map(node.disk.wasRestored) == true {
-            world.coverage.add(.refusedByPeer)
+            world.coverage.add(.rejectedByPeer)
         } else if code == .corrupt, node.corruption == .rot, node.process?.rotsUnnoticed == true {
             // The entries or the snapshot were read to be sent or applied, and verified (rule D3).
             world.coverage.add(.stoppedByCorruption)

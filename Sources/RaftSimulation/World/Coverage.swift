@@ -41,7 +41,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // Halted state machines, also after crashes, and as the reason for a leadership transfer.
     case machineHalted, haltedAfterCrashes, transferredWhileHalted
     case stoppedByDisk, stoppedByCorruption, rottenBodySent, rotRepaired, newIncarnation, returned,
-        refusedByPeer
+        rejectedByPeer
     /// An empty node was told to form the cluster again, and rejected that.
     case rejectedFormation
     // States on disk: calls that found the disk full or the database locked, and what followed.

@@ -20,9 +20,9 @@ struct DiskReserve {
         var status = stat()
         if fstat(descriptor, &status) == 0, Int(status.st_blocks) * 512 >= fileSize { return }
         // Not `posix_fallocate`: on file systems without support it reads and writes a byte of every block.
-        var refusal: Int32
-        repeat { refusal = raft_fallocate(descriptor, fileSize) == 0 ? 0 : errno } while refusal == EINTR
-        if refusal == ENOSPC || refusal == EDQUOT { allocated = min(usedBytes, fileSize) }
+        var errorNumber: Int32
+        repeat { errorNumber = raft_fallocate(descriptor, fileSize) == 0 ? 0 : errno } while errorNumber == EINTR
+        if errorNumber == ENOSPC || errorNumber == EDQUOT { allocated = min(usedBytes, fileSize) }
     }
 
     /// Allocates the first `size` bytes, and another `step` if there is space.

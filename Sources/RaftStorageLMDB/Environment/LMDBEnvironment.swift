@@ -105,7 +105,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     private func limitMap(to limit: Int?) throws(LMDBError) {
         let present = information.me_mapsize
         let wanted = min(mapSize, limit.map { Self.rounded(max($0, usedBytes)) } ?? .max)
-        guard wanted < present || wanted > present && Self.refusal(ofAddressSpace: wanted - present) == nil else {
+        guard wanted < present || wanted > present && Self.mappingError(ofAddressSpace: wanted - present) == nil else {
             return
         }
         // Another thread may have grown the map in the meantime.
@@ -170,7 +170,7 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     /// Returns the `errno` with which the system would refuse a map of `size` bytes, or nil. Check this before `grow`:
     /// LMDB releases the old map before it makes the new one, and would crash without any.
-    static func refusal(ofAddressSpace size: Int) -> Int32? {
+    static func mappingError(ofAddressSpace size: Int) -> Int32? {
         let size = rounded(size)
         let map = mmap(nil, size, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | Int32(MAP_NORESERVE), -1, 0)
         guard let map, map != MAP_FAILED else { return errno }

@@ -18,11 +18,11 @@ extension EventKind {
             "A client connected.")
     }
 
-    @inlinable package static var clientRefused: EventKind {
+    @inlinable package static var clientRejected: EventKind {
         EventKind(
-            "raft.client.refused", id: "e0abe526b1d943ae825a3cb91689754a", level: .notice,
+            "raft.client.rejected", id: "e0abe526b1d943ae825a3cb91689754a", level: .notice,
             fields: "address reason count",
-            "A client connection was refused. The reason says why.")
+            "A client connection was rejected. The reason says why.")
     }
 
     @inlinable package static var gatewayClosed: EventKind {

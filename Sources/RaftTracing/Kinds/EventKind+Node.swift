@@ -73,9 +73,9 @@ extension EventKind {
             "The settings were reloaded. Some of them take effect only at the next start.")
     }
 
-    @inlinable package static var settingsRefused: EventKind {
+    @inlinable package static var settingsRejected: EventKind {
         EventKind(
-            "raft.settings.refused", id: "685b290b8acf47c6a3b17b92597369ce", level: .error, fields: "reason",
+            "raft.settings.rejected", id: "685b290b8acf47c6a3b17b92597369ce", level: .error, fields: "reason",
             "The reloaded settings are invalid. The node keeps the old ones. Correct them and reload.")
     }
 

@@ -13,10 +13,11 @@ extension EventKind {
             "The connection to a peer was closed. The node reconnects with backoff.")
     }
 
-    @inlinable package static var peerRefused: EventKind {
+    @inlinable package static var peerRejected: EventKind {
         EventKind(
-            "raft.peer.refused", id: "863a93b6b9b246e69a77117cda39cdf3", level: .warning, fields: "peer address reason",
-            "A peer was refused: it is in another cluster, is not a member, or has a former incarnation.")
+            "raft.peer.rejected", id: "863a93b6b9b246e69a77117cda39cdf3", level: .warning,
+            fields: "peer address reason",
+            "A peer was rejected: it is in another cluster, is not a member, or has a former incarnation.")
     }
 
     @inlinable package static var peerUnreachable: EventKind {

@@ -70,14 +70,14 @@ final class AddressProbe {
         answered(handler.address, .failure(TransportError("the connection was closed without an answer")))
     }
 
-    fileprivate func refused(at address: String, _ refusal: Refusal) {
-        if let identity = refusal.identity {
+    fileprivate func rejected(at address: String, _ rejection: HandshakeRejection) {
+        if let identity = rejection.identity {
             peers.met(identity)
-            if refusal.code == .wrongNode || id == nil {
-                return answered(address, .success((identity, refusal.probeReply ?? ProbeReply())))
+            if rejection.code == .wrongNode || id == nil {
+                return answered(address, .success((identity, rejection.probeReply ?? ProbeReply())))
             }
         }
-        let reason = "node \(refusal.node) answers there and refuses this node: “\(refusal.reason)”"
+        let reason = "node \(rejection.node) answers there and rejects this node: “\(rejection.reason)”"
         answered(address, .failure(TransportError(reason)))
     }
 
@@ -131,15 +131,15 @@ private final class ProbeHandler: ChannelInboundHandler {
         decoder.append(unwrapInboundIn(data))
         do {
             let found = try decoder.next { kind, body in
-                guard kind == .refusal else { throw FrameError.unexpected(kind) }
-                return try Refusal.decode(body)
+                guard kind == .rejection else { throw FrameError.unexpected(kind) }
+                return try HandshakeRejection.decode(body)
             }
             guard let found else { return }
             let id = found.identity?.member.id ?? found.node
             if let certifiedID, certifiedID != id {
                 throw TransportError("it says that it is node \(id), and has the certificate of node \(certifiedID)")
             }
-            probe?.refused(at: address, found)
+            probe?.rejected(at: address, found)
         } catch let error as TransportError {
             probe?.answered(address, .failure(error))
         } catch {

@@ -194,7 +194,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         certifiedID = owner.member
         // What another node says does not count, even when it rejects this one.
         guard case .outgoing(let id, _) = origin, let certifiedID, certifiedID != id else { return }
-        peers.refusedByPeer(self, Refusal(.wrongNode, "this is node \(certifiedID)", node: certifiedID))
+        peers.rejectedByPeer(self, HandshakeRejection(.wrongNode, "this is node \(certifiedID)", node: certifiedID))
         close()
     }
 
@@ -214,17 +214,17 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         switch (phase, kind) {
         case (.handshake, .hello): try receivedHello(body)
         case (.handshake, .relay) where !isOutgoing: try receivedHello(body, isForRelay: true)
-        case (.handshake, .refusal):
+        case (.handshake, .rejection):
             guard isOutgoing else { throw FrameError.unexpected(kind) }
-            let refusal = try Refusal.decode(body)
-            peers.refusedByPeer(self, refusal)
+            let rejection = try HandshakeRejection.decode(body)
+            peers.rejectedByPeer(self, rejection)
             close()
-        case (.open, .refusal):
+        case (.open, .rejection):
             // The node that has connected sends its hello last. It may find then that this one has lost data (rule
             // M10).
-            let refusal = try Refusal.decode(body)
-            guard !isOutgoing, refusal.amnesiaClaim != nil else { throw FrameError.unexpected(kind) }
-            peers.refusedByPeer(self, refusal)
+            let rejection = try HandshakeRejection.decode(body)
+            guard !isOutgoing, rejection.amnesiaClaim != nil else { throw FrameError.unexpected(kind) }
+            peers.rejectedByPeer(self, rejection)
             close()
         case (.open, .envelope): try receivedEnvelope(body)
         case (.open, .checkpoint): outbound.owedReceipt = try Self.number(in: body)
@@ -255,23 +255,23 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         let remote: Hello
         do {
             remote = try Hello.decode(body)
-        } catch let refusal as Refusal {
-            return refuse(refusal)
+        } catch let rejection as HandshakeRejection {
+            return reject(rejection)
         } catch {
-            return refuse(Refusal(.format, "its handshake \(error)"))
+            return reject(HandshakeRejection(.format, "its handshake \(error)"))
         }
         let id = remote.identity.member.id
         if let certifiedID, certifiedID != id {
-            return refuse(
-                Refusal(
+            return reject(
+                HandshakeRejection(
                     .certificate,
                     "it says that it is node \(id), and has the certificate of node \(certifiedID): use the "
                         + "certificate of node \(id) there"
                 ))
         }
-        if let refusal = peers.refusal(of: remote, from: self) {
+        if let rejection = peers.rejection(of: remote, from: self) {
             // A hello that expects node 0 asks who is here. The rejection is the answer, and not worth a report.
-            return refuse(refusal, isReported: remote.expected != 0)
+            return reject(rejection, isReported: remote.expected != 0)
         }
         guard !isOutgoing, let connector = peers.connector(toVerify: remote) else {
             return try accept(remote, isForRelay: isForRelay)
@@ -282,12 +282,12 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     }
 
     /// Answers the hello whose sender has been verified.
-    /// - Parameter refusal: The reason to reject the sender; nil to accept it.
-    func resumeHandshake(refusal: Refusal?) {
+    /// - Parameter rejection: The reason to reject the sender; nil to accept it.
+    func resumeHandshake(rejection: HandshakeRejection?) {
         guard let (remote, isForRelay) = unanswered else { return }
         unanswered = nil
         phase = .handshake
-        if let refusal { return refuse(refusal) }
+        if let rejection { return reject(rejection) }
         do {
             try accept(remote, isForRelay: isForRelay)
         } catch {
@@ -315,7 +315,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     /// Answers the hello, and leaves the channel to the node's server for clients.
     private func serveRelay(of remote: Hello) throws {
         guard peers.sharesCluster(with: remote), let server = peers.relayServer else {
-            return refuse(Refusal(.noRelay, "this node does not accept relayed requests"), isReported: false)
+            return reject(HandshakeRejection(.noRelay, "this node does not accept relayed requests"), isReported: false)
         }
         sendHello(remote.identity.member.id)
         guard !isDeaf, let context else { return }
@@ -423,17 +423,17 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     private func handshakeTimedOut() {
         guard phase == .handshake else { return }
-        refuse(Refusal(.late, "its handshake timed out"))
+        reject(HandshakeRejection(.late, "its handshake timed out"))
     }
 
     /// Tells the other end why it is rejected, and closes.
-    private func refuse(_ refusal: Refusal, isReported: Bool = true) {
-        if isReported { peers.refused(self, refusal) }
-        guard let context, !isOutgoing || refusal.amnesiaClaim != nil else { return close() }
-        var refusal = refusal
-        refusal.node = peers.node
+    private func reject(_ rejection: HandshakeRejection, isReported: Bool = true) {
+        if isReported { peers.rejected(self, rejection) }
+        guard let context, !isOutgoing || rejection.amnesiaClaim != nil else { return close() }
+        var rejection = rejection
+        rejection.node = peers.node
         var buffer = context.channel.allocator.buffer(capacity: 256)
-        FrameEncoder.append(refusal, to: &buffer)
+        FrameEncoder.append(rejection, to: &buffer)
         peers.counters.countHandshake(bytes: buffer.readableBytes)
         ended()
         context.writeAndFlush(NIOAny(buffer), promise: nil)

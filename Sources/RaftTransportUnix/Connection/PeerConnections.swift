@@ -243,7 +243,7 @@ final class PeerConnections {
     func accept(_ channel: any Channel, on address: String) throws {
         guard !isShutDown, acceptedCount < options.maximumConnections else {
             let reason = "all \(acceptedCount) allowed connections are in use"
-            if !isShutDown { trace.refusedConnection(reason, from: channel.remoteAddress?.ipAddress) }
+            if !isShutDown { trace.rejectedConnection(reason, from: channel.remoteAddress?.ipAddress) }
             throw TransportError(reason)
         }
         try channel.pipeline.syncOperations.addHandler(PeerConnection(.incoming(address), peers: self))
@@ -299,21 +299,21 @@ final class PeerConnections {
     }
 
     /// Returns why this node does not want to talk to the sender of `remote`, or nil.
-    func refusal(of remote: Hello, from connection: PeerConnection) -> Refusal? {
-        guard let identity else { return Refusal(.late, "this node is stopping") }
+    func rejection(of remote: Hello, from connection: PeerConnection) -> HandshakeRejection? {
+        guard let identity else { return HandshakeRejection(.late, "this node is stopping") }
         var expected: NodeID?
         if case .outgoing(let id, _) = connection.origin { expected = id }
-        if var refusal = Handshake.refusal(of: remote, local: identity, expected: expected) {
+        if var rejection = Handshake.rejection(of: remote, local: identity, expected: expected) {
             met(remote.identity)
-            if refusal.code != .clusterName { refusal.identity = identity }
-            if refusal.identity != nil, remote.expected == 0 {
-                refusal.probeReply = probeReply
-                refusal.probeReply?.run = receiver?.processRun.nonce ?? 0
+            if rejection.code != .clusterName { rejection.identity = identity }
+            if rejection.identity != nil, remote.expected == 0 {
+                rejection.probeReply = probeReply
+                rejection.probeReply?.run = receiver?.processRun.nonce ?? 0
             }
-            return refusal
+            return rejection
         }
-        if let claim = receiver?.refusal(of: remote.identity.member, processRun: remote.processRun) {
-            return Refusal(claim, node: node)
+        if let claim = receiver?.rejection(of: remote.identity.member, processRun: remote.processRun) {
+            return HandshakeRejection(claim, node: node)
         }
         return nil
     }
@@ -458,21 +458,23 @@ final class PeerConnections {
         unreachable(id, "\(address) closes connections without a handshake: no member listens there")
     }
 
-    func refused(_ connection: PeerConnection, _ refusal: Refusal) {
-        trace.refused(connection, refusal)
-        if case .outgoing(let id, let address) = connection.origin { unreachable(id, "\(address): \(refusal.reason)") }
+    func rejected(_ connection: PeerConnection, _ rejection: HandshakeRejection) {
+        trace.rejected(connection, rejection)
+        if case .outgoing(let id, let address) = connection.origin {
+            unreachable(id, "\(address): \(rejection.reason)")
+        }
     }
 
-    func refusedByPeer(_ connection: PeerConnection, _ refusal: Refusal) {
+    func rejectedByPeer(_ connection: PeerConnection, _ rejection: HandshakeRejection) {
         switch connection.origin {
         case .outgoing(let id, let address):
-            trace.refusedByPeer(id, at: address, refusal: refusal)
-            if let other = refusal.identity { met(other) }
-            unreachable(id, refusal.obstacle(at: address))
-            if let claim = refusal.amnesiaClaim { receiver?.refusedAsAmnesiac(by: id, claim) }
+            trace.rejectedByPeer(id, at: address, rejection: rejection)
+            if let other = rejection.identity { met(other) }
+            unreachable(id, rejection.obstacle(at: address))
+            if let claim = rejection.amnesiaClaim { receiver?.rejectedAsAmnesiac(by: id, claim) }
         case .incoming(let address):
             // Believed only when this node has asked: a member says it again when this node connects to it (rule N6).
-            if let id = connection.provenID { trace.refusedByPeer(id, at: address, refusal: refusal) }
+            if let id = connection.provenID { trace.rejectedByPeer(id, at: address, rejection: rejection) }
         }
     }
 

@@ -102,7 +102,7 @@ final class PeerVerifier {
     private func complete(isAnswered: Bool) {
         cancelProbes()
         for (connection, hello) in peers.unverifiedConnections(from: id) {
-            connection.resumeHandshake(refusal: refusal(of: hello, isAnswered: isAnswered))
+            connection.resumeHandshake(rejection: rejection(of: hello, isAnswered: isAnswered))
         }
     }
 
@@ -116,12 +116,12 @@ final class PeerVerifier {
 
     /// Returns why the sender of `hello` is not the peer; nil if it may be.
     /// - Parameter isAnswered: Whether the verified process has just answered.
-    private func refusal(of hello: Hello, isAnswered: Bool) -> Refusal? {
+    private func rejection(of hello: Hello, isAnswered: Bool) -> HandshakeRejection? {
         // A peer that has never answered may be reachable in one direction only.
         guard let verified, verified.nonce != hello.processRun.nonce else { return nil }
         // A probe can fail while the process runs, for example if its host name cannot be resolved.
         if isAnswered || peers.isConnected(to: id, nonce: verified.nonce) {
-            return Refusal(
+            return HandshakeRejection(
                 .otherRun,
                 "node \(id) answers at \(verified.address) from a different process: do two nodes have the id \(id)?")
         }
@@ -130,7 +130,7 @@ final class PeerVerifier {
         let directory = hello.processRun.directory
         guard let original, original.member == hello.identity.member else { return nil }
         guard original.directory != 0, directory != 0, directory != original.directory else { return nil }
-        return Refusal(
+        return HandshakeRejection(
             .otherRun,
             "node \(id) had a different data directory at \(verified.address): stop the copy, or if the node has "
                 + "moved, correct its address")

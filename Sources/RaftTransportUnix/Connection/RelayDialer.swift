@@ -72,7 +72,9 @@ final class RelayDialer: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     private static func hello(in kind: FrameKind, _ body: UnsafeRawBufferPointer) throws -> Hello {
-        if kind == .refusal { throw TransportError("it refuses this node: “\(try Refusal.decode(body).reason)”") }
+        if kind == .rejection {
+            throw TransportError("it rejects this node: “\(try HandshakeRejection.decode(body).reason)”")
+        }
         guard kind == .hello else { throw FrameError.unexpected(kind) }
         return try Hello.decode(body)
     }

@@ -22,8 +22,8 @@ enum FrameEncoder {
         append(.hello, hello.encode(), to: &buffer)
     }
 
-    static func append(_ refusal: Refusal, to buffer: inout ByteBuffer) {
-        append(.refusal, refusal.encode(), to: &buffer)
+    static func append(_ rejection: HandshakeRejection, to buffer: inout ByteBuffer) {
+        append(.rejection, rejection.encode(), to: &buffer)
     }
 
     static func append(_ kind: FrameKind, _ body: [UInt8], to buffer: inout ByteBuffer) {

@@ -4,8 +4,8 @@ struct FrameKind: RawRepresentable, Hashable, Sendable {
 
     /// `Hello`: the first frame in either direction.
     static let hello = FrameKind(rawValue: 1)
-    /// `Refusal`: sent in place of a hello. No frame follows.
-    static let refusal = FrameKind(rawValue: 2)
+    /// `HandshakeRejection`: sent in place of a hello. No frame follows.
+    static let rejection = FrameKind(rawValue: 2)
     /// An envelope, as `MessageCodec` writes it.
     static let envelope = FrameKind(rawValue: 3)
     /// A piece of an envelope that is too large for one frame. More follow.

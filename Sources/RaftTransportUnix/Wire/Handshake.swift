@@ -5,31 +5,33 @@ import RaftMembership
 enum Handshake {
     /// Returns why the node `local` does not want to talk to the sender of `remote`, or nil.
     /// - Parameter expected: The node to which `local` has connected. Nil if the other one has made the connection.
-    static func refusal(of remote: Hello, local: NodeIdentity, expected: NodeID?) -> Refusal? {
+    static func rejection(of remote: Hello, local: NodeIdentity, expected: NodeID?) -> HandshakeRejection? {
         let id = local.member.id
         let other = remote.identity.member.id
-        func makeRefusal(_ code: Refusal.Code, _ reason: String) -> Refusal { Refusal(code, reason, node: id) }
+        func makeRejection(_ code: HandshakeRejection.Code, _ reason: String) -> HandshakeRejection {
+            HandshakeRejection(code, reason, node: id)
+        }
         if remote.identity.clusterName != local.clusterName {
-            return makeRefusal(
+            return makeRejection(
                 .clusterName,
                 "it belongs to the cluster “\(remote.identity.clusterName)”, this node to “\(local.clusterName)”")
         }
         if let theirs = remote.identity.cluster, let ours = local.cluster, theirs != ours {
-            return makeRefusal(
+            return makeRejection(
                 .clusterID,
                 "it belongs to the cluster with the identity \(theirs), this node to \(ours) of the same name")
         }
         if remote.expected == 0 {
-            return makeRefusal(.wrongNode, "it asked for the identity of this node: this is node \(id)")
+            return makeRejection(.wrongNode, "it asked for the identity of this node: this is node \(id)")
         }
         if let expected, other != expected {
-            return makeRefusal(.wrongNode, "expected node \(expected), found node \(other)")
+            return makeRejection(.wrongNode, "expected node \(expected), found node \(other)")
         }
         if other == id {
-            return makeRefusal(.sameNode, "it has the same id as this node, \(id)")
+            return makeRejection(.sameNode, "it has the same id as this node, \(id)")
         }
         if remote.expected != id {
-            return makeRefusal(.wrongNode, "it expects node \(remote.expected), and this is node \(id)")
+            return makeRejection(.wrongNode, "it expects node \(remote.expected), and this is node \(id)")
         }
         return nil
     }

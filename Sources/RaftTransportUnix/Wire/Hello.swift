@@ -36,15 +36,17 @@ struct Hello: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// - Throws: `Refusal` without a node if the magic or the version is another one; `WireError` for any other error.
+    /// - Throws: `HandshakeRejection` without a node if the magic or the version is another one; `WireError` for any
+    ///   other error.
     static func decode(_ bytes: UnsafeRawBufferPointer) throws -> Hello {
         var reader = ByteReader(bytes)
         guard try reader.readRaw(magic.count).elementsEqual(magic) else {
-            throw Refusal(.format, "its handshake does not begin with SRFT: it is not a member of a Raft cluster")
+            throw HandshakeRejection(
+                .format, "its handshake does not begin with SRFT: it is not a member of a Raft cluster")
         }
         let version: UInt16 = try reader.read()
         guard version == Self.version else {
-            throw Refusal(
+            throw HandshakeRejection(
                 .version,
                 "it speaks version \(version) of the protocol, this node speaks \(Self.version): upgrade the older one")
         }

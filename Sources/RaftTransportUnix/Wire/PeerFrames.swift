@@ -6,7 +6,7 @@ package import RaftMembership
 package enum PeerFrames {
     package enum Content {
         case hello(NodeIdentity)
-        case refusal
+        case rejection
         case envelope(Envelope)
         case piece
         case checkpoint
@@ -20,8 +20,10 @@ package enum PeerFrames {
     }
 
     /// Returns a rejection by `node`.
-    package static func refusal(_ code: UInt8, by node: NodeID) -> [UInt8] {
-        bytes { FrameEncoder.append(Refusal(Refusal.Code(rawValue: code), "no", node: node), to: &$0) }
+    package static func rejection(_ code: UInt8, by node: NodeID) -> [UInt8] {
+        bytes {
+            FrameEncoder.append(HandshakeRejection(HandshakeRejection.Code(rawValue: code), "no", node: node), to: &$0)
+        }
     }
 
     /// Returns an envelope in one frame.
@@ -41,7 +43,7 @@ package enum PeerFrames {
         return try? decoder.next { kind, body in
             switch kind {
             case .hello: .hello(try Hello.decode(body).identity)
-            case .refusal: .refusal
+            case .rejection: .rejection
             case .envelope: .envelope(try MessageCodec.decode(body))
             case .piece, .lastPiece: .piece
             case .checkpoint, .receipt: .checkpoint

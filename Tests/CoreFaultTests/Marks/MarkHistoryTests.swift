@@ -166,7 +166,7 @@ struct MarkHistoryTests {
         for (step, image) in images.enumerated() {
             guard let mark = try MarkedStorageTests.mark(image) else { continue }
             for old in 0..<step where images[old].batches < image.batches {
-                let isFound = mark.refusal(of: recovered[old], of: 1, location: "m") != nil
+                let isFound = mark.rejection(of: recovered[old], of: 1, location: "m") != nil
                 // The mark covers the log only up to its last entry.
                 var marked = node.models[step]
                 marked.log = Array(marked.log.prefix(Int(mark.last.index.rawValue)))

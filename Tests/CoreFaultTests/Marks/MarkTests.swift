@@ -5,7 +5,7 @@ import Testing
 @testable import CoreTestHelpers
 @testable import RaftCore
 
-/// Rule M10 in the driver: the updates of the mark, and refusals by peers.
+/// Rule M10 in the driver: the updates of the mark, and rejections by peers.
 @Suite("The mark and lost data in the driver")
 struct DriverMarkTests {
     @Test("The mark contains entries a second after they were written (M10)", arguments: [false, true])
@@ -101,14 +101,14 @@ struct DriverMarkTests {
         #expect(bench.driver.host.processRun.term == 5)
     }
 
-    @Test("A node that two peers refuse because of lost data fences itself, and ends its calls (M10)")
+    @Test("A node that two peers reject because of lost data fences itself, and ends its calls (M10)")
     func told() throws {
         let bench = try DriverBench(TestEngine.three)
         bench.lead()
         bench.propose(1)
         bench.settle()
         for peer in [2, 3] as [NodeID] {
-            bench.driver.host.refusedAsAmnesiac(
+            bench.driver.host.rejectedAsAmnesiac(
                 by: peer, AmnesiaClaim("node 1 shows start 4 in term 2, and start 6 was seen before"))
         }
         bench.settle()
@@ -122,11 +122,11 @@ struct DriverMarkTests {
         #expect(bench.transport.drainMessages().isEmpty)
     }
 
-    @Test("A node that one member refuses because of lost data waits until another member accepts it (M10, N6)")
+    @Test("A node that one member rejects because of lost data waits until another member accepts it (M10, N6)")
     func doubted() throws {
         let bench = try DriverBench(TestEngine.three)
         let heartbeat = Message.heartbeat(Heartbeat(term: 5, stream: 1, previous: .zero, leaderCommit: 0, round: 1))
-        bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older"))
+        bench.driver.host.rejectedAsAmnesiac(by: 2, AmnesiaClaim("older"))
         bench.settle()
         _ = bench.transport.drainMessages()
         bench.receive(heartbeat, from: 3)
@@ -141,21 +141,21 @@ struct DriverMarkTests {
         bench.receive(heartbeat, from: 3)
         bench.settle()
         #expect(!bench.transport.drainMessages().isEmpty && bench.engine.term == 5)
-        // Repeated refusals by the same member count once.
-        for _ in 0..<3 { bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older")) }
+        // Repeated rejections by the same member count once.
+        for _ in 0..<3 { bench.driver.host.rejectedAsAmnesiac(by: 2, AmnesiaClaim("older")) }
         bench.settle()
         #expect(!bench.engine.mayHaveLostData && bench.failures.errors.isEmpty)
-        bench.driver.host.refusedAsAmnesiac(by: 3, AmnesiaClaim("older"))
+        bench.driver.host.rejectedAsAmnesiac(by: 3, AmnesiaClaim("older"))
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac)
     }
 
-    @Test("Refusals by non-members, and of a node that is the only voter, are ignored (M10, N6)")
-    func refusedByNonMember() throws {
+    @Test("Rejections by non-members, and of a node that is the only voter, are ignored (M10, N6)")
+    func rejectedByNonMember() throws {
         let alone = TestEngine.membership([1], learners: [2])
         for (membership, peer) in [(TestEngine.three, 9), (alone, 2)] as [(Membership, NodeID)] {
             let bench = try DriverBench(membership)
-            for _ in 0..<2 { bench.driver.host.refusedAsAmnesiac(by: peer, AmnesiaClaim("older")) }
+            for _ in 0..<2 { bench.driver.host.rejectedAsAmnesiac(by: peer, AmnesiaClaim("older")) }
             bench.settle()
             #expect(bench.failures.errors.isEmpty && !bench.engine.mayHaveLostData)
         }
@@ -168,15 +168,15 @@ struct DriverMarkTests {
         let processRun = ProcessRun(startCounter: 3, nonce: 1, term: 4)
         bench.driver.host.reached(member, processRun: processRun)
         #expect(
-            bench.driver.host.refusal(of: member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4))
+            bench.driver.host.rejection(of: member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4))
                 == nil)
         #expect(
-            bench.driver.host.refusal(of: member, processRun: processRun) == nil
+            bench.driver.host.rejection(of: member, processRun: processRun) == nil
                 && bench.driver.host.lastSeen(of: member) == processRun)
         let next = ProcessRun(startCounter: 4, nonce: 2, term: 4)
         bench.driver.host.reached(member, processRun: next)
         #expect(
-            bench.driver.host.refusal(of: member, processRun: processRun) != nil
+            bench.driver.host.rejection(of: member, processRun: processRun) != nil
                 && bench.driver.host.lastSeen(of: member) == next)
     }
 
@@ -192,7 +192,7 @@ struct DriverMarkTests {
     }
 
     @Test(
-        "The next incarnation of a refused node has the data on its disk, and no unfinished write (M10, C6, D3)",
+        "The next incarnation of a rejected node has the data on its disk, and no unfinished write (M10, C6, D3)",
         arguments: [false, true])
     func disowned(commitsInstantly: Bool) throws {
         let bench = try DriverBench(TestEngine.three, commitsInstantly: commitsInstantly)
@@ -207,7 +207,7 @@ struct DriverMarkTests {
         }
         append(2, after: LogID(term: 1, index: 1), commit: 2)
         append(3, after: LogID(term: 2, index: 2), commit: 3)
-        for peer in [2, 3] as [NodeID] { bench.driver.host.refusedAsAmnesiac(by: peer, AmnesiaClaim("older")) }
+        for peer in [2, 3] as [NodeID] { bench.driver.host.rejectedAsAmnesiac(by: peer, AmnesiaClaim("older")) }
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac && bench.engine.hard.commitHint == 2)
         let found = try bench.storage.recover()
@@ -218,15 +218,15 @@ struct DriverMarkTests {
     }
 }
 
-/// Rule M10 on the peers: they refuse a node that has lost data.
+/// Rule M10 on the peers: they reject a node that has lost data.
 @Suite("Earlier runs of peers")
 struct PeerRunsTests {
     struct Case: CustomTestStringConvertible, Sendable {
         var testDescription: String
         var seen: [ProcessRun]
         var shown: ProcessRun
-        /// A part of the expected refusal; nil if there is none.
-        var refusal: String?
+        /// A part of the expected rejection; nil if there is none.
+        var rejection: String?
     }
 
     static func processRun(_ start: UInt64, _ nonce: UInt64, term: Term) -> ProcessRun {
@@ -247,36 +247,36 @@ struct PeerRunsTests {
         Case(
             testDescription: "an earlier start", seen: [processRun(3, 1, term: 4), processRun(4, 2, term: 4)],
             shown: processRun(3, 3, term: 4),
-            refusal: "start 4 was seen before"),
+            rejection: "start 4 was seen before"),
         Case(
             testDescription: "an earlier start in a later term", seen: [processRun(4, 2, term: 4)],
             shown: processRun(2, 3, term: 9),
-            refusal: "start 4 was seen before"),
+            rejection: "start 4 was seen before"),
         Case(
             testDescription: "the same start number of another run", seen: [processRun(4, 2, term: 4)],
             shown: processRun(4, 3, term: 9),
-            refusal: "another process had the same start number"),
+            rejection: "another process had the same start number"),
         Case(
             testDescription: "a later start in an earlier term",
             seen: [processRun(4, 2, term: 4), processRun(4, 2, term: 7)],
-            shown: processRun(5, 3, term: 6), refusal: "term 7 was seen before"),
+            shown: processRun(5, 3, term: 6), rejection: "term 7 was seen before"),
         Case(testDescription: "an unknown run", seen: [processRun(4, 2, term: 4)], shown: .unknown),
     ]
 
-    @Test("A node accepts later runs of a peer, and refuses earlier ones and copies (M10)", arguments: cases)
-    func refusal(_ example: Case) {
+    @Test("A node accepts later runs of a peer, and rejects earlier ones and copies (M10)", arguments: cases)
+    func rejection(_ example: Case) {
         let memory = PeerRuns(own: .unknown)
         let member = TestEngine.member(2)
         for processRun in example.seen {
-            #expect(memory.refusal(of: member, processRun) == nil)
+            #expect(memory.rejection(of: member, processRun) == nil)
             memory.remember(member, processRun)
         }
-        let refusal = memory.refusal(of: member, example.shown)
-        #expect((refusal != nil) == (example.refusal != nil))
-        if let expected = example.refusal {
-            #expect(refusal?.contains(expected) == true && refusal?.contains("node 2") == true)
+        let rejection = memory.rejection(of: member, example.shown)
+        #expect((rejection != nil) == (example.rejection != nil))
+        if let expected = example.rejection {
+            #expect(rejection?.contains(expected) == true && rejection?.contains("node 2") == true)
         }
         // Another incarnation is another member.
-        #expect(memory.refusal(of: Member(id: 2, incarnation: 999), example.shown) == nil)
+        #expect(memory.rejection(of: Member(id: 2, incarnation: 999), example.shown) == nil)
     }
 }

@@ -114,7 +114,7 @@ struct NodeMarkTests {
         example.change(&hard)
         var terms = TermRuns(base: example.base)
         for term in example.log { terms.append(LogID(term: term, index: terms.last.index.next)) }
-        let error = Self.mark.refusal(of: RecoveredLog(hardState: hard, terms: terms), of: 1, location: "/d/1.mark")
+        let error = Self.mark.rejection(of: RecoveredLog(hardState: hard, terms: terms), of: 1, location: "/d/1.mark")
         #expect((error != nil) == (example.says != nil))
         guard let says = example.says else { return }
         #expect(error?.code == .amnesiac)
@@ -126,7 +126,7 @@ struct NodeMarkTests {
     @Test("Emptied data is detected, and the error says how to start as a new node (M10)")
     func emptied() {
         let pristine = RecoveredLog()
-        let error = Self.mark.refusal(of: pristine, of: 1, location: "/d/1.mark", data: "/d/1")
+        let error = Self.mark.rejection(of: pristine, of: 1, location: "/d/1.mark", data: "/d/1")
         #expect(error?.code == .amnesiac)
         #expect(error?.message.contains("the data directory is empty, but this node has run before") == true)
         #expect(error?.message.contains("check that its disk is mounted; only if that cluster is abandoned") == true)
@@ -136,17 +136,17 @@ struct NodeMarkTests {
     @Test("A node that had joined no cluster starts as a new one on emptied data (M10)")
     func emptiedBeforeJoining() {
         let mark = NodeMark(member: Self.member, startCounter: 2)
-        #expect(mark.refusal(of: RecoveredLog(), of: 1, location: "m") == nil)
+        #expect(mark.rejection(of: RecoveredLog(), of: 1, location: "m") == nil)
         // That start may crash between the writes of its data and of its mark.
         let hard = HardState(member: Member(id: 1, incarnation: 1), startCounter: 1)
-        #expect(mark.refusal(of: RecoveredLog(hardState: hard), of: 1, location: "m") == nil)
+        #expect(mark.rejection(of: RecoveredLog(hardState: hard), of: 1, location: "m") == nil)
     }
 
     @Test("The mark of another node is refused")
     func foreign() {
-        #expect(Self.mark.refusal(of: RecoveredLog(), of: 2, location: "m")?.code == .foreign)
+        #expect(Self.mark.rejection(of: RecoveredLog(), of: 2, location: "m")?.code == .foreign)
         // The storage reports data that belongs to another node.
         let hard = HardState(member: Member(id: 2, incarnation: 1), startCounter: 9, term: 9)
-        #expect(Self.mark.refusal(of: RecoveredLog(hardState: hard), of: 1, location: "m") == nil)
+        #expect(Self.mark.rejection(of: RecoveredLog(hardState: hard), of: 1, location: "m") == nil)
     }
 }

@@ -237,7 +237,7 @@ check "the new trace level is in effect" eventually has_record -u raftd@1 PRIORI
 cp /etc/raftd/1.yaml "$work/right.yaml"
 echo "raft.heartbeet: 50ms" >>/etc/raftd/1.yaml
 systemctl reload raftd@1.service
-check "an invalid file is refused with one line" eventually has_record -u raftd@1 RAFT_EVENT=raft.settings.refused \
+check "an invalid file is refused with one line" eventually has_record -u raftd@1 RAFT_EVENT=raft.settings.rejected \
     --grep 'unknown key raft.heartbeet'
 check "the node's status shows the refused file" eventually status_is 1 "*settings not reloaded: *"
 check "the node is still active" is_active 1

@@ -38,7 +38,7 @@ struct SimulationTests {
     /// The coverage point that each kind of corruption must reach.
     static let corruptions: [(FaultKind, CoveragePoint)] = [
         (.rot, .rotRepaired), (.wipe, .newIncarnation), (.rollback, .newIncarnation),
-        (.wipeWithMark, .newIncarnation), (.wipeWithMark, .outdatedIncarnation), (.rollbackWithMark, .refusedByPeer),
+        (.wipeWithMark, .newIncarnation), (.wipeWithMark, .outdatedIncarnation), (.rollbackWithMark, .rejectedByPeer),
         (.rotUnnoticed, .rotRepaired), (.rotUnderRepair, .rotRepaired), (.rotStranded, .rotRepaired),
     ]
 

@@ -127,7 +127,7 @@ struct GatewayServerTests {
             let first = try await connect()
             #expect(await first.next() == "operate")
             #expect(try await connect().next() == nil)
-            let message = sink.events(of: .clientRefused).first?.message ?? ""
+            let message = sink.events(of: .clientRejected).first?.message ?? ""
             #expect(message.hasSuffix("1 clients are connected already: raise gateways.echo.maximumConnections"))
             try await first.channel.close()
             #expect(try await eventually { try await connect().next() == "operate" })
@@ -140,7 +140,7 @@ struct GatewayServerTests {
         try await run(start(gateway, ["gateways.echo.maximumConnections=1"])) { _ in
             try await until { sink.events(of: .problemNotice).first?.message == "gateway echo: it is hoarse; wait" }
             let client = try await connect()
-            let expected = "gateway echo: 1 of 1 connections are in use, so new clients are refused"
+            let expected = "gateway echo: 1 of 1 connections are in use, so new clients are rejected"
             try await until { sink.events(of: .problemWarning).contains { $0.message.hasPrefix(expected) } }
             try await client.channel.close()
         }
@@ -153,7 +153,7 @@ struct GatewayServerTests {
             #expect(await client.next() == nil)
         }
         #expect(
-            sink.events(of: .clientRefused).map(\.message) == ["a client of gateway echo was refused: \(Failure())"])
+            sink.events(of: .clientRejected).map(\.message) == ["a client of gateway echo was rejected: \(Failure())"])
     }
 
     @Test("At a shutdown no client can connect, open connections are told, and they can use the node until they end")

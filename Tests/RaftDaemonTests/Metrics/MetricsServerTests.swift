@@ -30,7 +30,7 @@ struct MetricsServerTests {
                 liveness: { RaftProbe(isPassing: true, reason: "runs") },
                 readiness: { RaftProbe(isPassing: false, reason: $0 ? "no vote" : "lags") },
                 metrics: ask ?? { [report] in $0(report) },
-                cluster: { "{}" }, refusal: { _ in nil })
+                cluster: { "{}" }, rejection: { _ in nil })
             if !isStarting { server.serve(source) }
             let address = try RaftAddress(text ?? "unix:\(directory)/m.sock")
             let bound = try await server.start(listening: [address])

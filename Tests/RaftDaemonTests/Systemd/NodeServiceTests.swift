@@ -183,7 +183,7 @@ struct NodeServiceTests {
                 ]
                 let outcome = node.reload { try configuration(directory, settings) }
                 #expect(Set(outcome.adopted) == ["tracing.level", "clients.drain", "node.transferTimeout"])
-                #expect(outcome.deferred == ["raft.heartbeat"] && outcome.refusal == nil)
+                #expect(outcome.deferred == ["raft.heartbeat"] && outcome.rejection == nil)
                 #expect(outcome.description.contains("in effect after a restart: raft.heartbeat"))
                 #expect(node.tracer.isEnabled(.debug))
                 #expect(node.configuration.transferTimeout == 0 && node.configuration.clientsDrain == 1_000_000_000)
@@ -210,8 +210,8 @@ struct NodeServiceTests {
             try await withNode(directory, manager, sink: sink) { node in
                 try await manager.wait(for: "STATUS=ready: node 1 leads")
                 let outcome = node.reload { try configuration(directory, ["clients.drain=soon"]) }
-                #expect(outcome.refusal?.contains("clients.drain") == true)
-                #expect(sink.events(of: .settingsRefused).count == 1)
+                #expect(outcome.rejection?.contains("clients.drain") == true)
+                #expect(sink.events(of: .settingsRejected).count == 1)
                 try await until {
                     node.reporter.lookAtStatus()
                     return manager.messages.contains { $0.contains("settings not reloaded: ") }

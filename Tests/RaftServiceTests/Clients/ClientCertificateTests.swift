@@ -90,8 +90,8 @@ struct ClientCertificateTests {
         #expect(harness.service.waiting.count == 1)
         let reason = "the certificate of raft://demo/members/2 is not accepted: node 2 is not a member"
         #expect(
-            harness.sink.events(of: .clientRefused).map(\.message)
-                == Array(repeating: "a client was refused: \(reason)", count: 2))
+            harness.sink.events(of: .clientRejected).map(\.message)
+                == Array(repeating: "a client was rejected: \(reason)", count: 2))
     }
 
     @Test("After the certificates were replaced, a connection ends when no answer is pending")
@@ -133,7 +133,7 @@ struct ClientCertificateTests {
         let harness = SessionHarness()
         // The beginning of a ClientHello.
         try harness.accept().writeInbound(ByteBuffer(bytes: [0x16, 3, 1, 2, 0, 1]))
-        #expect(harness.sink.events(of: .clientRefused).first?.message.contains("it uses TLS") == true)
+        #expect(harness.sink.events(of: .clientRejected).first?.message.contains("it uses TLS") == true)
     }
 
     private func goodbye(_ messages: [ServerMessage]) -> Goodbye.Reason? {

@@ -130,7 +130,8 @@ struct ClientSessionTests {
         }
         #expect(!slow.isActive && steady.isActive)
         #expect(harness.service.waiting.count == 3)
-        #expect(harness.sink.events(of: .clientRefused).first?.message.contains("was not complete within 30 s") == true)
+        #expect(
+            harness.sink.events(of: .clientRejected).first?.message.contains("was not complete within 30 s") == true)
     }
 
     @Test("A frame does not time out while the node itself has stopped reading")
@@ -205,7 +206,7 @@ struct ClientSessionTests {
         #expect(harness.service.waiting.isEmpty)
         harness.loop.advanceTime(by: .seconds(1))
         #expect(!channel.isActive)
-        #expect(harness.sink.events.contains { $0.kind == .clientRefused })
+        #expect(harness.sink.events.contains { $0.kind == .clientRejected })
     }
 
     @Test("Before the hello, frames are limited to the size of a handshake")
@@ -473,7 +474,7 @@ struct ClientSessionTests {
     func refusals() throws {
         let harness = SessionHarness()
         for _ in 0..<100 { try harness.accept().writeInbound(ByteBuffer(bytes: [0, 0, 0, 0x40])) }
-        #expect(harness.sink.events.filter { $0.kind == .clientRefused }.count <= 20)
+        #expect(harness.sink.events.filter { $0.kind == .clientRejected }.count <= 20)
     }
 
     @Test("A few operators can connect even if the limit of clients is reached")

@@ -24,7 +24,7 @@ struct BrokenTransportTests {
         (.clusterIdentityNotChecked, .clusterIdentity),
         (.everythingBeforeFormation, .formationOnly),
         (.runNotReported, .rejectedHandshakes),
-        (.refusalsIgnored, .rejectedHandshakes),
+        (.rejectionsIgnored, .rejectedHandshakes),
         (.disconnectedNotTold, .disconnectedTold),
         (.namesNeverFoundAgain, .reconnects),
         (.keepsForOfflinePeers, .offlinePeers),

@@ -6,7 +6,7 @@ import Synchronization
 /// A mistake in a transport.
 enum TransportFault: String, CaseIterable, Sendable {
     // Reports of connections.
-    case connectedNotTold, addressesNotTold, disconnectedNotTold, runNotReported, refusalsIgnored
+    case connectedNotTold, addressesNotTold, disconnectedNotTold, runNotReported, rejectionsIgnored
     // Messages.
     case repliesChanged, extensionOfBatchLost, urgentReordered, doubled, largeDropped, firstPeerFlushedOnly, noWayBack
     case oneDirectionOnly
@@ -79,7 +79,7 @@ final class ToyNetwork: Sendable {
         if one.isConnected(to: other, as: second), other.isConnected(to: one, as: first) { return }
         if fault == .namesNeverFoundAgain, one.hasLost(other) || other.hasLost(one) { return }
         let isFine = [one.accepts(other), other.accepts(one)].allSatisfy { $0 }
-        guard isFine || fault == .refusalsIgnored else {
+        guard isFine || fault == .rejectionsIgnored else {
             one.disconnect(from: other.name)
             other.disconnect(from: one.name)
             return

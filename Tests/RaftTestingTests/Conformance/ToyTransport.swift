@@ -122,8 +122,8 @@ final class ToyTransport: Transport {
     func accepts(_ other: ToyTransport) -> Bool {
         guard let member = other.identity?.member, let mine = identity?.member else { return false }
         let processRun = fault == .runNotReported ? .unknown : other.receiver?.processRun ?? .unknown
-        guard let reason = receiver?.refusal(of: member, processRun: processRun) else { return true }
-        other.receiver?.refusedAsAmnesiac(by: mine.id, reason)
+        guard let reason = receiver?.rejection(of: member, processRun: processRun) else { return true }
+        other.receiver?.rejectedAsAmnesiac(by: mine.id, reason)
         return false
     }
 

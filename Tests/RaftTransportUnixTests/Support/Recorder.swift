@@ -16,9 +16,9 @@ final class Recorder: TransportReceiver {
         var present: Set<NodeID> = []
         var future: [NodeID] = []
         var processRun = ProcessRun.unknown
-        var refusedNodes: [NodeID: String] = [:]
+        var rejectedNodes: [NodeID: String] = [:]
         var peerRuns: [ProcessRun] = []
-        var refusals: [String] = []
+        var rejections: [String] = []
         var dialled: [String?] = []
         var reached: [Member: ProcessRun] = [:]
         var namesakes: [Namesake] = []
@@ -35,7 +35,7 @@ final class Recorder: TransportReceiver {
 
     /// The process runs of the peers that sent this node a handshake.
     var peerRuns: [ProcessRun] { state.withLock { $0.peerRuns } }
-    var refusals: [String] { state.withLock { $0.refusals } }
+    var rejections: [String] { state.withLock { $0.rejections } }
 
     /// The nodes that answered at the addresses of other nodes, with their process runs.
     var reached: [Member: ProcessRun] { state.withLock { $0.reached } }
@@ -47,7 +47,7 @@ final class Recorder: TransportReceiver {
     func namesakesChanged(_ namesakes: [Namesake]) { state.withLock { $0.namesakes = namesakes } }
 
     func set(processRun: ProcessRun) { state.withLock { $0.processRun = processRun } }
-    func refuse(_ id: NodeID, _ reason: String) { state.withLock { $0.refusedNodes[id] = reason } }
+    func reject(_ id: NodeID, _ reason: String) { state.withLock { $0.rejectedNodes[id] = reason } }
 
     func received(_ envelopes: [Envelope]) {
         state.withLock { $0.envelopes += envelopes }
@@ -81,14 +81,14 @@ final class Recorder: TransportReceiver {
 
     var processRun: ProcessRun { state.withLock { $0.processRun } }
 
-    func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
+    func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
         state.withLock { state in
             state.peerRuns.append(processRun)
-            return state.refusedNodes[member.id].map { AmnesiaClaim($0) }
+            return state.rejectedNodes[member.id].map { AmnesiaClaim($0) }
         }
     }
 
-    func refusedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {
-        state.withLock { $0.refusals.append(claim.reason) }
+    func rejectedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {
+        state.withLock { $0.rejections.append(claim.reason) }
     }
 }

@@ -137,7 +137,7 @@ extension Mutation {
         case .ignoreLostRecord: "D11"
         case .writeAheadLogUnchecked: "D12"
         case .readOldEntries: "D13"
-        case .openWithoutLock, .ignoreRefusals: "M10"
+        case .openWithoutLock, .ignoreRejections: "M10"
         case .ignoreFullDisk, .transferToFull, .stayFull, .writePastRejected: "D4"
         case .deliverBeforeHandshake, .acceptOtherName, .acceptOtherCluster, .believeSender: "N1"
         case .deliverToFormerIncarnation: "M7"

@@ -33,7 +33,7 @@ extension MutationCatalogue {
         .believeSender: "transport conformance, sender",
         .deliverToFormerIncarnation: "transport conformance, addressee",
         .carryAllWithoutCluster: "transport conformance, formation-only",
-        .ignoreRefusals: "transport conformance, rejected-handshakes",
+        .ignoreRejections: "transport conformance, rejected-handshakes",
         .keepForOfflinePeers: "transport conformance, offline-peers",
         .deliverBeforeHandshake: "RaftTransportUnixTests.SwitchTests",
         .skipFrameChecksum: "RaftTransportUnixTests.SwitchTests",

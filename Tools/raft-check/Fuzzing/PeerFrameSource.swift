@@ -72,7 +72,7 @@ struct PeerFrameSource: FrameSource {
             envelope.message = .appendEntries(request)
         }
         switch Int.random(in: 0..<32, using: &random) {
-        case 0: return PeerFrames.refusal(.random(in: 0...9, using: &random), by: envelope.from.id)
+        case 0: return PeerFrames.rejection(.random(in: 0...9, using: &random), by: envelope.from.id)
         case 1...3:
             let size = 1 << Int.random(in: 0...18, using: &random)
             return PeerFrames.piece([UInt8](repeating: 1, count: size), isLast: .random(using: &random))
@@ -94,7 +94,7 @@ struct PeerFrameSource: FrameSource {
         switch PeerFrames.content(of: frame) {
         case nil: .unreadable
         // A refusal, or a member's handshake, can claim that the node has lost data. The node then asks the others.
-        case .refusal: .costsElection
+        case .rejection: .costsElection
         case .hello(let identity): identity.member.id <= 3 ? .costsElection : .harmless
         case .envelope(let envelope): envelope.from.id <= 3 ? .harmful : consequence(of: envelope.message)
         case .piece, .checkpoint: .harmless

@@ -25,7 +25,7 @@ package struct ChangeRequest: Hashable, Sendable {
 
     /// Returns the reason to reject the request if the configuration has changed since the caller saw it; nil if it has
     /// not.
-    func refusal(inEffect effective: LogID) -> String? {
+    func validationError(inEffect effective: LogID) -> String? {
         guard let expected, expected != effective else { return nil }
         return "the membership has changed: it comes from entry \(effective), not from entry \(expected)"
     }
@@ -52,7 +52,7 @@ package struct PendingChange: Hashable, Sendable {
 // and voters change by joint consensus. Each step is appended when the one before is committed.
 extension RaftEngine {
     mutating func change(_ id: CallID, _ request: ChangeRequest) {
-        if let outcome = refusal(of: request) {
+        if let outcome = validationError(of: request) {
             return effects.append(.callEnded(id, outcome))
         }
         let unanswered = Membership.newMembers(in: request.changes).filter { newcomer in
@@ -75,7 +75,7 @@ extension RaftEngine {
     }
 
     /// Returns the outcome of a change that cannot begin; nil if it can.
-    private func refusal(of request: ChangeRequest) -> CallOutcome? {
+    private func validationError(of request: ChangeRequest) -> CallOutcome? {
         guard role == .leader else { return .rejected(rejection) }
         // A change that only waits for learners is replaced by a new one, so that a slow learner does not block other
         // changes (rule P7).
@@ -88,7 +88,7 @@ extension RaftEngine {
             return .failed("another membership change is in progress: retry when it is done")
         }
         if let leaderTransfer { return .rejected(.transferring(leaderTransfer.target)) }
-        if let refusal = request.refusal(inEffect: effective.id) { return .failed(refusal) }
+        if let validationError = request.validationError(inEffect: effective.id) { return .failed(validationError) }
         // Reject an impossible change at once. For this check, a new member that has not reported its incarnation
         // counts as a new incarnation.
         do {
@@ -223,8 +223,8 @@ extension RaftEngine {
         leadership.change?.goal = goal
         switch membership.step(toward: goal, isCaughtUp: { isPromotable($0) }) {
         case .append(let next):
-            if let refusal = missingQuorum(of: next) ?? missingStorage(of: next) {
-                failChange(refusal)
+            if let validationError = missingQuorum(of: next) ?? missingStorage(of: next) {
+                failChange(validationError)
                 return
             }
             guard !awaitsFirstReplies(for: next) else { return }
@@ -283,8 +283,8 @@ extension RaftEngine {
     /// Returns the configuration that the call asks for, starting from the one in effect now.
     private mutating func resolveGoal(of pending: PendingChange) -> Membership? {
         // The configuration may have changed while new members answered.
-        if let refusal = pending.request.refusal(inEffect: effective.id) {
-            endChange(.failed(refusal))
+        if let validationError = pending.request.validationError(inEffect: effective.id) {
+            endChange(.failed(validationError))
             return nil
         }
         if pending.request.changes.contains(.raiseVersion) {

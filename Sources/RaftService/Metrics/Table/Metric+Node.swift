@@ -41,10 +41,10 @@ extension Metric {
         "raft_client_connections", .gauge, in: "connections", from: .node, meaning: "Open client connections")
     package static let clientConnectionsAccepted = Metric(
         "raft_client_connections_accepted_total", .counter, in: "connections", from: .node,
-        meaning: "Client connections that were accepted, including those that were refused later")
-    package static let clientConnectionsRefused = Metric(
-        "raft_client_connections_refused_total", .counter, in: "connections", from: .node,
-        meaning: "Client connections that were refused")
+        meaning: "Client connections that were accepted, including those that were rejected later")
+    package static let clientConnectionsRejected = Metric(
+        "raft_client_connections_rejected_total", .counter, in: "connections", from: .node,
+        meaning: "Client connections that were rejected")
     package static let clientRequests = Metric(
         "raft_client_requests_total", .counter, in: "requests", labels: ["request", "outcome"], from: .node,
         meaning: "Answered client requests, by outcome: done, rejected, unknown, or refused by the state machine")

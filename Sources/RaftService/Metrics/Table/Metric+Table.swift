@@ -16,7 +16,7 @@ extension Metric {
         cpuTime, residentMemory, openDescriptors, maximumDescriptors,
         gatewayConnections, gatewayWatches, gatewayCallsStarted, gatewayCalls, gatewayErrors, gatewayCallTime,
         gatewayReceivedBytes, gatewaySentBytes,
-        clientConnections, clientConnectionsAccepted, clientConnectionsRefused, clientRequests, clientRequestsRelayed,
+        clientConnections, clientConnectionsAccepted, clientConnectionsRejected, clientRequests, clientRequestsRelayed,
         archivedIndex, archiverFailing, traceRecordsDropped, spansDropped, certificateExpiry,
     ]
 

@@ -100,10 +100,10 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
             (.rejectedCommands, { try await $0.failures([.notLeader, .overloaded, .diskFull, .stopped]) }),
             (.problems, { try await $0.problems() }),
             (.unknownOutcomes, { try await $0.failures([.unknown]) }),
-            (.closedGateway, { try await $0.refusesWhileClosed() }),
-            (.roles, { try await $0.refusesReader() }),
+            (.closedGateway, { try await $0.rejectsWhileClosed() }),
+            (.roles, { try await $0.rejectsReader() }),
             (.commandRoles, { try await $0.limitsWriter() }),
-            (.webPages, { try await $0.refusesWebPages() }),
+            (.webPages, { try await $0.rejectsWebPages() }),
             (.gatewayShutdown, { try await $0.shutdown() }),
         ]
     }

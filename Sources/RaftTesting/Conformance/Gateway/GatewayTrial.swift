@@ -201,7 +201,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         }
     }
 
-    func refusesWhileClosed() async throws {
+    func rejectsWhileClosed() async throws {
         guard let server else { throw CheckSkipped("the service is not a GatewayServer") }
         addToHistory("close the gateway, as a node does that cannot serve, and send \(commands[0])")
         server.setOpen(false)
@@ -217,7 +217,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         try await call(commands[0])
     }
 
-    func refusesReader() async throws {
+    func rejectsReader() async throws {
         addToHistory("send \(commands[0]) with the role read")
         let reply = try await reply(to: commands[0])
         guard cluster.calls.isEmpty else { throw failure("the gateway proposed the command of a reader") }
@@ -237,7 +237,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         }
     }
 
-    func refusesWebPages() async throws {
+    func rejectsWebPages() async throws {
         for isFirstRequest in [true, false] {
             guard let browser = BrowserConnection(to: endpoint) else {
                 throw CheckSkipped("the gateway does not listen at the port, so no browser can reach it")

@@ -41,7 +41,7 @@ extension ConformanceProperty {
     package static let formationOnly = ConformanceProperty(
         "formation-only", "Only formation messages pass between nodes that do not share a cluster yet.", rules: "M9")
     package static let rejectedHandshakes = ConformanceProperty(
-        "rejected-handshakes", "The receiver learns the process run of each peer, and can refuse its connection.",
+        "rejected-handshakes", "The receiver learns the process run of each peer, and can reject its connection.",
         rules: "M10")
     package static let updateIdentity = ConformanceProperty(
         "update-identity", "After a change of identity a node proves the new one.", rules: "M9")

@@ -21,9 +21,9 @@ final class TransportListener: TransportReceiver {
         /// The peers that this node has reached at their addresses, with their process runs.
         var reached: [Member: ProcessRun] = [:]
         /// The peers that rejected this node because it lost data.
-        var refusals: [NodeID] = []
+        var rejections: [NodeID] = []
         /// The members whose connections are rejected.
-        var refused: Set<Member> = []
+        var rejected: Set<Member> = []
         /// The number of calls from the transport.
         var calls = 0
     }
@@ -38,7 +38,7 @@ final class TransportListener: TransportReceiver {
     var numbers: [UInt64] { now.envelopes.compactMap(\.sampleNumber) }
 
     /// Rejects connections with `member` from now on.
-    func refuse(_ member: Member) { state.withLock { _ = $0.refused.insert(member) } }
+    func reject(_ member: Member) { state.withLock { _ = $0.rejected.insert(member) } }
 
     func received(_ envelopes: [Envelope]) {
         state.withLock { state in
@@ -72,17 +72,17 @@ final class TransportListener: TransportReceiver {
         }
     }
 
-    func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
+    func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
         state.withLock { state in
             state.runs[member] = processRun
-            return state.refused.contains(member) ? AmnesiaClaim("it has lost data") : nil
+            return state.rejected.contains(member) ? AmnesiaClaim("it has lost data") : nil
         }
     }
 
-    func refusedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {
+    func rejectedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {
         state.withLock { state in
             state.calls += 1
-            state.refusals.append(id)
+            state.rejections.append(id)
         }
     }
 }

@@ -104,17 +104,17 @@ extension TransportTrial {
         let one = try await start(1)
         let two = try await start(2)
         let three = try await start(3)
-        two.listener.refuse(one.member)
+        two.listener.reject(one.member)
         await one.meet(two)
         await three.meet(two)
-        try await wait(for: "a report at node 1 that node 2 refused it") { one.listener.now.refusals.contains(2) }
+        try await wait(for: "a report at node 1 that node 2 rejected it") { one.listener.now.rejections.contains(2) }
         try await waitForConnection(two, three)
         let samples = EnvelopeSamples(from: one.member, to: two.member)
         await one.send([samples.heartbeat(1), samples.question(2)])
         try await flushThrough(from: three, to: two)
-        try expectNone(of: [samples.heartbeat(1), samples.question(2)], at: two, "a message of a refused node")
+        try expectNone(of: [samples.heartbeat(1), samples.question(2)], at: two, "a message of a rejected node")
         guard !two.listener.now.present.contains(1) else {
-            throw failure("a connection that the receiver refused was kept")
+            throw failure("a connection that the receiver rejected was kept")
         }
         try await wait(for: "a report at node 3 of the process run of node 2") {
             three.listener.now.reached[two.member] == two.listener.processRun

@@ -2,10 +2,10 @@ import RaftNetwork
 import Testing
 
 @Suite("The log of rejected connections has a quota")
-struct RefusalLimitTests {
+struct RejectionLogLimitTests {
     @Test("A sender with a new reason each time gets ten records, and does not hide another sender")
     func oneSender() {
-        var limit = RefusalLimit()
+        var limit = RejectionLogLimit()
         let logged = (0..<200).compactMap { limit.next("reason \($0)", from: "scanner", at: 0) }
         #expect(logged.count == 10)
         let unlogged = limit.next("expired", from: "member", at: 0)
@@ -14,7 +14,7 @@ struct RefusalLimitTests {
 
     @Test("A reason that repeats does not hide another one of the same sender")
     func oneReason() {
-        var limit = RefusalLimit()
+        var limit = RejectionLogLimit()
         let logged = (0..<200).compactMap { _ in limit.next("expired", from: nil, at: 0) }
         #expect(logged.count == 3)
         let unlogged = limit.next("revoked", from: nil, at: 0)
@@ -23,7 +23,7 @@ struct RefusalLimitTests {
 
     @Test("Many senders share fifty records, until the next minute")
     func manySenders() {
-        var limit = RefusalLimit()
+        var limit = RejectionLogLimit()
         let logged = (0..<200).compactMap { limit.next("probe", from: "host \($0)", at: 59_000_000_000) }
         #expect(logged.count == 50)
         let unlogged = limit.next("probe", from: "host 0", at: 60_000_000_000)

@@ -2,7 +2,7 @@ import NIOCore
 
 /// The handler for a client that is not served. It answers HTTP/1 with an error, and closes any other connection
 /// without a byte: a client of gRPC takes the first frame of HTTP/2 as the sign that it can send calls.
-final class RefusalHandler: ChannelInboundHandler {
+final class RejectionHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     private let reply: String
@@ -10,7 +10,7 @@ final class RefusalHandler: ChannelInboundHandler {
     private var tail: [UInt8]? = []
 
     /// A handler for the client of a closed gateway.
-    static var unavailable: RefusalHandler { RefusalHandler(status: "503 Service Unavailable") }
+    static var unavailable: RejectionHandler { RejectionHandler(status: "503 Service Unavailable") }
 
     init(status: String, body: String = "") {
         let type = body.isEmpty ? "" : "content-type: text/plain; charset=utf-8\r\n"

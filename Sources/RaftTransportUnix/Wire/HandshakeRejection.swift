@@ -2,7 +2,7 @@ import RaftCore
 import RaftMembership
 
 /// The reason why a node rejects a connection, for the node at the other end.
-struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
+struct HandshakeRejection: Error, Hashable, Sendable, CustomStringConvertible {
     struct Code: RawRepresentable, Hashable, Sendable {
         let rawValue: UInt8
 
@@ -61,7 +61,7 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         switch code {
         case .sameNode, .wrongNode: "\(address) is the address of node \(node)"
         case .clusterName, .clusterID: "the node at \(address) belongs to another cluster"
-        default: "the node at \(address) refuses this node: “\(reason)”"
+        default: "the node at \(address) rejects this node: “\(reason)”"
         }
     }
 
@@ -76,14 +76,14 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         return writer.bytes
     }
 
-    static func decode(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> Refusal {
+    static func decode(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> HandshakeRejection {
         var reader = ByteReader(bytes)
         let code = Code(rawValue: try reader.read())
         let node = NodeID(try reader.read())
-        var refusal = Refusal(code, try reader.readString(), node: node)
-        if reader.remaining > 0 { refusal.identity = try reader.readIdentity() }
-        if reader.remaining > 0 { refusal.probeReply = try reader.readProbeReply() }
+        var rejection = HandshakeRejection(code, try reader.readString(), node: node)
+        if reader.remaining > 0 { rejection.identity = try reader.readIdentity() }
+        if reader.remaining > 0 { rejection.probeReply = try reader.readProbeReply() }
         try reader.finish()
-        return refusal
+        return rejection
     }
 }

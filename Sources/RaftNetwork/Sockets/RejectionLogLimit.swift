@@ -4,7 +4,7 @@ import RaftPlatform
 ///
 /// A sender chooses the reason with its bytes, so each sender has a quota. That of all senders is larger, so that one
 /// scanner does not hide a misconfigured member or client.
-package struct RefusalLimit {
+package struct RejectionLogLimit {
     /// The maximum numbers of records in a minute.
     private static let quota = (perReason: 3, perSender: 10, total: 50)
     private static let minute: UInt64 = 60_000_000_000
