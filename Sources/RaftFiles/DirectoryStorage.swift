@@ -59,7 +59,7 @@ final class DirectoryStorage: CompleteStorage {
     private func checkPlace() throws {
         if let lock = lock.withLock({ $0 }) { try lock.check(directory) }
         try inner.place?.check()
-        for file in monitored?.files ?? [] { try file.checkThatInPlace(in: directory) }
+        for file in monitored?.files ?? [] { try file.checkNotReplaced(in: directory) }
     }
 
     func recover() throws -> RecoveredLog {

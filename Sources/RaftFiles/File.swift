@@ -74,8 +74,8 @@ public final class File: Sendable {
     public func disableCopyOnWrite() { descriptor.disableCopyOnWrite() }
 
     /// Throws if the path of this file in `directory` now leads to another file, or to none.
-    func checkThatInPlace(in directory: DataDirectory) throws(StorageError) {
-        try directory.checkThatInPlace(descriptor.path, openAs: descriptor.number)
+    func checkNotReplaced(in directory: DataDirectory) throws(StorageError) {
+        try directory.checkNotReplaced(descriptor.path, openAs: descriptor.number)
     }
 
     /// Makes the file durable, or the names in a directory: with `fsync` on Linux, and `F_FULLFSYNC` on macOS.

@@ -78,7 +78,7 @@ public final class RecordFile: Sendable {
             }
             do { try file.descriptor.synchronizeData() } catch { throw fail(&state, error) }
             state.end += UInt64(bytes.count)
-            Self.noteEnd(state.end, in: file)
+            Self.writeEndOffset(state.end, in: file)
         }
     }
 
@@ -168,13 +168,13 @@ public final class RecordFile: Sendable {
         try file.resize(to: UInt64(end))
         try file.synchronize()
         let state = State(file: OpenFile(file), end: UInt64(end))
-        if let file = state.file { noteEnd(state.end, in: file) }
+        if let file = state.file { writeEndOffset(state.end, in: file) }
         return state
     }
 
     /// Writes the file's length into the header after a sync. It is not synced itself and may fail: with a smaller
     /// length, corruption in the last record looks like one that a crash has torn.
-    private static func noteEnd(_ end: UInt64, in file: OpenFile) {
+    private static func writeEndOffset(_ end: UInt64, in file: OpenFile) {
         try? frame(end).withUnsafeBytes { try file.descriptor.write($0, at: UInt64(endOffset)) }
     }
 

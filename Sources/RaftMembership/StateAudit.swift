@@ -96,11 +96,11 @@ package struct StateAudit: Hashable, Codable, Sendable {
         for position in verdicts.indices where verdicts[position].phase == .held {
             verdicts[position].repairTime = 0
         }
-        pardonReleases()
+        clearBlamedReleases()
     }
 
     /// Lets the nodes of a blamed release be repaired, and pass a comparison again.
-    private mutating func pardonReleases() {
+    private mutating func clearBlamedReleases() {
         for position in verdicts.indices where verdicts[position].blamedRelease != nil {
             verdicts[position].blamedRelease = 0
         }
@@ -123,7 +123,7 @@ package struct StateAudit: Hashable, Codable, Sendable {
             verdict.beginRepair(from: [node], at: index, time: time)
             record(verdict)
         }
-        pardonReleases()
+        clearBlamedReleases()
         isUndecided = false
         decidedAt = index
     }

@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// Messages are passed as values, in order and without loss. All nodes share one queue.
 public final class MemoryNetwork: Sendable {
-    struct Station: Sendable {
+    struct Registration: Sendable {
         var identity: NodeIdentity
         var receiver: any TransportReceiver
         var peers: [Peer] = []
@@ -31,7 +31,7 @@ public final class MemoryNetwork: Sendable {
     /// Two nodes are connected if one has the other in its list, if they may talk, and if neither objects to the other
     /// (rule M10).
     private struct Board {
-        var stations: [String: Station] = [:]
+        var registrations: [String: Registration] = [:]
         var connections: Set<Pair> = []
     }
 
@@ -43,17 +43,17 @@ public final class MemoryNetwork: Sendable {
     public init() {}
 
     /// Changes the board. Afterwards every transport looks up its routes again.
-    private func changeBoard<Result: Sendable>(_ body: (inout Board) -> Result) -> Result {
+    private func updateRegistry<Result: Sendable>(_ body: (inout Board) -> Result) -> Result {
         board.withLock { board in
             defer { changes.wrappingAdd(1, ordering: .releasing) }
             return body(&board)
         }
     }
 
-    func join(_ name: String, _ station: Station) throws {
-        let isFree = changeBoard { board in
-            guard board.stations[name] == nil else { return false }
-            board.stations[name] = station
+    func join(_ name: String, _ registration: Registration) throws {
+        let isFree = updateRegistry { board in
+            guard board.registrations[name] == nil else { return false }
+            board.registrations[name] = registration
             return true
         }
         guard isFree else {
@@ -63,14 +63,14 @@ public final class MemoryNetwork: Sendable {
     }
 
     func leave(_ name: String) {
-        let (left, others) = changeBoard { board in
-            let left = board.stations.removeValue(forKey: name)
-            let others = board.stations.filter { board.connections.remove(Pair(name, $0.key)) != nil }
+        let (left, others) = updateRegistry { board in
+            let left = board.registrations.removeValue(forKey: name)
+            let others = board.registrations.filter { board.connections.remove(Pair(name, $0.key)) != nil }
             return (left, others)
         }
         guard let left else { return }
-        for (_, station) in others.sorted(by: { $0.key < $1.key }) {
-            station.receiver.disconnected(left.identity.member.id)
+        for (_, registration) in others.sorted(by: { $0.key < $1.key }) {
+            registration.receiver.disconnected(left.identity.member.id)
         }
         reportNamesakes()
     }
@@ -78,45 +78,45 @@ public final class MemoryNetwork: Sendable {
     /// Tells each node about changes among the namesakes that it wants to connect to, or that want to connect to it.
     private func reportNamesakes() {
         let changed = board.withLock { board in
-            let all = board.stations.sorted { $0.key < $1.key }
-            return all.compactMap { name, own -> Station? in
+            let all = board.registrations.sorted { $0.key < $1.key }
+            return all.compactMap { name, own -> Registration? in
                 let namesakes = all.filter { otherName, other in
                     Self.contains(other, named: otherName, in: own.peers)
                         || Self.contains(own, named: name, in: other.peers)
                 }.compactMap { own.identity.namesake($0.value.identity) }
                 guard namesakes != own.namesakes else { return nil }
-                board.stations[name]?.namesakes = namesakes
-                return board.stations[name]
+                board.registrations[name]?.namesakes = namesakes
+                return board.registrations[name]
             }
         }
-        for station in changed { station.receiver.namesakesChanged(station.namesakes) }
+        for registration in changed { registration.receiver.namesakesChanged(registration.namesakes) }
     }
 
     /// - Parameter anew: Whether to replace present connections.
-    func update(_ name: String, anew: Bool, _ change: @Sendable (inout Station) -> Void) {
-        let isKnown = changeBoard { board in
-            guard var station = board.stations[name] else { return false }
-            change(&station)
-            board.stations[name] = station
+    func update(_ name: String, anew: Bool, _ change: @Sendable (inout Registration) -> Void) {
+        let isKnown = updateRegistry { board in
+            guard var registration = board.registrations[name] else { return false }
+            change(&registration)
+            board.registrations[name] = registration
             return true
         }
         if isKnown { connect(name, anew: anew) }
     }
 
-    /// Returns the station at an address if the two are connected.
-    func station(at address: String, from: String) -> Station? {
+    /// Returns the registration at an address if the two are connected.
+    func registration(at address: String, from: String) -> Registration? {
         guard address.hasPrefix("memory:") else { return nil }
         let name = String(address.dropFirst("memory:".count))
         return board.withLock { board in
-            board.connections.contains(Pair(from, name)) ? board.stations[name] : nil
+            board.connections.contains(Pair(from, name)) ? board.registrations[name] : nil
         }
     }
 
-    /// Returns the station of a node whose address is unknown here, if it has connected to this one.
-    func station(of id: NodeID, from: String) -> Station? {
+    /// Returns the registration of a node whose address is unknown here, if it has connected to this one.
+    func registration(of id: NodeID, from: String) -> Registration? {
         board.withLock { board in
-            board.stations.first { name, station in
-                station.identity.member.id == id && board.connections.contains(Pair(from, name))
+            board.registrations.first { name, registration in
+                registration.identity.member.id == id && board.connections.contains(Pair(from, name))
             }?.value
         }
     }
@@ -124,7 +124,7 @@ public final class MemoryNetwork: Sendable {
     /// Opens and closes the connections of `name`, and reports them to both ends.
     private func connect(_ name: String, anew: Bool) {
         reportNamesakes()
-        let (all, connected) = board.withLock { ($0.stations, $0.connections) }
+        let (all, connected) = board.withLock { ($0.registrations, $0.connections) }
         guard let own = all[name] else { return }
         for (otherName, other) in all.sorted(by: { $0.key < $1.key }) where otherName != name {
             let pair = Pair(name, otherName)
@@ -135,7 +135,7 @@ public final class MemoryNetwork: Sendable {
                     || Self.contains(own, named: name, in: other.peers))
             if mayConnect, wasConnected, !anew { continue }
             let isConnected = mayConnect && performHandshake(own, other)
-            changeBoard { board in
+            updateRegistry { board in
                 if isConnected { board.connections.insert(pair) } else { board.connections.remove(pair) }
             }
             if isConnected {
@@ -152,7 +152,7 @@ public final class MemoryNetwork: Sendable {
     }
 
     /// Returns whether neither node objects to the other. Reports a rejection to the node that it is about.
-    private func performHandshake(_ one: Station, _ other: Station) -> Bool {
+    private func performHandshake(_ one: Registration, _ other: Registration) -> Bool {
         let toOne = other.receiver.rejection(of: one.identity.member, processRun: one.receiver.processRun)
         let toOther = one.receiver.rejection(of: other.identity.member, processRun: other.receiver.processRun)
         if let toOne { one.receiver.rejectedAsAmnesiac(by: other.identity.member.id, toOne) }
@@ -160,8 +160,8 @@ public final class MemoryNetwork: Sendable {
         return toOne == nil && toOther == nil
     }
 
-    private static func contains(_ station: Station, named name: String, in peers: [Peer]) -> Bool {
-        peers.contains { $0.id == station.identity.member.id && $0.addresses.contains("memory:\(name)") }
+    private static func contains(_ registration: Registration, named name: String, in peers: [Peer]) -> Bool {
+        peers.contains { $0.id == registration.identity.member.id && $0.addresses.contains("memory:\(name)") }
     }
 
     private static func mayConnect(_ first: NodeIdentity, _ second: NodeIdentity) -> Bool {
@@ -209,7 +209,7 @@ final class MemoryTransport: Transport {
 
     func start(identity: NodeIdentity, receiver: any TransportReceiver) async throws {
         state.withLock { $0.identity = identity }
-        try network.join(name, MemoryNetwork.Station(identity: identity, receiver: receiver))
+        try network.join(name, MemoryNetwork.Registration(identity: identity, receiver: receiver))
         state.withLock { $0.hasJoined = true }
     }
 
@@ -251,16 +251,18 @@ final class MemoryTransport: Transport {
     func flush() {}
 
     private func findRoute(to id: NodeID, _ state: State) -> Route {
-        let station: MemoryNetwork.Station?
+        let registration: MemoryNetwork.Registration?
         if let address = state.peers[id]?.addresses.first {
-            station = network.station(at: address, from: name)
+            registration = network.registration(at: address, from: name)
         } else {
-            station = network.station(of: id, from: name)
+            registration = network.registration(of: id, from: name)
         }
-        guard let identity = state.identity, let station, station.identity.member.id == id else { return Route(id: id) }
+        guard let identity = state.identity, let registration, registration.identity.member.id == id else {
+            return Route(id: id)
+        }
         return Route(
-            id: id, ends: (identity.member, station.identity.member), receiver: station.receiver,
-            isShared: identity.cluster != nil && identity.cluster == station.identity.cluster)
+            id: id, ends: (identity.member, registration.identity.member), receiver: registration.receiver,
+            isShared: identity.cluster != nil && identity.cluster == registration.identity.cluster)
     }
 
     func shutdown() async {

@@ -66,7 +66,7 @@ extension LMDBStorage {
             guard errorNumber == 0 else {
                 throw StorageError(system: errorNumber, "allocate space in", directory.fresh)
             }
-            try directory.checkThatInPlace(directory.environment, openAs: old.descriptor)
+            try directory.checkNotReplaced(directory.environment, openAs: old.descriptor)
             try replaceEnvironment(with: next, log) {
                 try directory.rename(directory.fresh, to: directory.environment)
                 isRenamed = true

@@ -114,7 +114,7 @@ final class LMDBStorage: CompleteStorage {
     private func checkPlace() throws {
         guard let environment = state.withLock({ $0.environment }) else { return }
         do {
-            try directory.checkThatInPlace(directory.environment, openAs: environment.descriptor)
+            try directory.checkNotReplaced(directory.environment, openAs: environment.descriptor)
         } catch {
             // A compaction may have put another file there.
             guard state.withLock({ !$0.isReplacing && $0.environment === environment }) else { return }

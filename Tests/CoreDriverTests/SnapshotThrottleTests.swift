@@ -67,7 +67,7 @@ struct SnapshotThrottleTests {
         }
         #expect(untilSlot.pauses(pieces: 3) == 202)
         #expect(Worker(Self.outsideSlot) { _, _ in }.pauses(pieces: 1000) == SnapshotThrottle.quietPauses)
-        #expect(Worker(Self.outsideSlot).pauses(pieces: 3) == SnapshotThrottle.patientPauses + 2)
+        #expect(Worker(Self.outsideSlot).pauses(pieces: 3) == SnapshotThrottle.maximumSlotPauses + 2)
     }
 
     @Test("A peer's snapshot needs no turn, and an urgent one does not pause (S12)")

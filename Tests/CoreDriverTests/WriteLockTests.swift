@@ -312,7 +312,7 @@ struct WriteLockTests {
         leader.settle([2, 3])
         space.record(1 << 20, at: 3, now: leader.now)
         // Node 3 goes offline. The other voters measure the command, so the leader forgets it.
-        for _ in 0..<100 where leader.engine.isInTouch(2) {
+        for _ in 0..<100 where leader.engine.isResponsive(2) {
             leader.beat([2])
         }
         report(by: 2, measuredAfter: 3)

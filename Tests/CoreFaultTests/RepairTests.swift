@@ -498,7 +498,7 @@ struct RepairTests {
         var terms = TermRuns(base: Self.id(4, 3))
         terms.append(term: 5, count: 2)
         let rest = RecoveredLog(hardState: effects.writes.last?.hardState, terms: terms, snapshot: offered)
-            .settingApart(after: 4)
+            .markingCorrupt(after: 4)
         #expect(rest.terms.last == Self.id(4, 3) && rest.corruption?.last == Self.id(6, 5) && rest.fault != nil)
     }
 

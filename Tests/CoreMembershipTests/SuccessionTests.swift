@@ -45,12 +45,12 @@ struct SuccessionTests {
         leader.engine.snapshots.isStored = true
         leader.step(.applied(through: leader.engine.log.last.index))
         _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness()])
-        #expect(!leader.conditions.isQuorumLowOnSpace && !leader.engine.logClock.standsStill)
+        #expect(!leader.conditions.isQuorumLowOnSpace && !leader.engine.logClock.isTimePaused)
         var withFullDisk = leader
         withFullDisk.beat(3, isDiskFull: true)
         #expect(withFullDisk.conditions.isQuorumLowOnSpace)
         _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness(isLowOnSpace: true)])
-        #expect(leader.conditions.isQuorumLowOnSpace && leader.engine.logClock.standsStill)
+        #expect(leader.conditions.isQuorumLowOnSpace && leader.engine.logClock.isTimePaused)
     }
 
     @Test("One voter whose disk the state has outgrown stops growth, but only while it applies entries (D15)")

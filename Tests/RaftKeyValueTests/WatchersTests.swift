@@ -81,7 +81,7 @@ struct WatchersTests {
     @Test("A watcher ends only if the store has forgotten the keys of its compacted changes", arguments: [64, 256])
     mutating func forgotten(puts: Int) throws {
         watch(.key([9]), as: 1)
-        try put([UInt8](repeating: 1, count: History.mostKept.bytes / 128), times: puts)
+        try put([UInt8](repeating: 1, count: History.retentionLimits.bytes / 128), times: puts)
         _ = try store.apply(.compact(store.revision), at: .start)
         try put([9])
         _ = watchers.advance(to: store)

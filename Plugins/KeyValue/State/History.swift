@@ -71,7 +71,7 @@ struct History: Sendable {
     private static var pageCount: Int { 64 }
     private static var groupCount: Int { 128 }
     /// The bounds for dropped changes that are kept: their size, and their distance from the end.
-    static var mostKept: (bytes: Int, distance: Int) { (4 << 20, 100_000) }
+    static var retentionLimits: (bytes: Int, distance: Int) { (4 << 20, 100_000) }
 
     /// The full pages, in groups, so that a change after a copy need not copy a list of all pages. Freed ones are
     /// nil.
@@ -234,11 +234,11 @@ struct History: Sendable {
         release(before: firstNeeded)
     }
 
-    /// Frees dropped changes before a position, as far as more than ``mostKept`` are in memory.
+    /// Frees dropped changes before a position, as far as more than ``retentionLimits`` are in memory.
     mutating func release(before position: Int) {
         firstNeeded = position
         while firstKept < position - position % Self.pageCount,
-            keptBytes > Self.mostKept.bytes || end - firstKept > Self.mostKept.distance
+            keptBytes > Self.retentionLimits.bytes || end - firstKept > Self.retentionLimits.distance
         {
             freeFirstPage()
         }

@@ -16,11 +16,11 @@ public struct EventPage: Sendable {
 /// A number of reads would be too high for a cold disk, or too low for a watcher to catch up from the page cache.
 struct ReadBudget {
     var rest = Duration.milliseconds(10)
-    var isUsedUp = false
+    var isExhausted = false
 
     mutating func spend(since start: ContinuousClock.Instant) {
         rest -= start.duration(to: .now)
-        isUsedUp = rest <= .zero
+        isExhausted = rest <= .zero
     }
 }
 
@@ -59,7 +59,7 @@ extension KeyValueMachine {
             if let previous = last, change.revision != previous {
                 candidates?.drop(before: change.revision)
                 let next = max(change.revision, candidates?.first ?? 0)
-                if size >= maxBytes || page.lookups >= maxWork || budget.isUsedUp
+                if size >= maxBytes || page.lookups >= maxWork || budget.isExhausted
                     || candidates?.revisions.isEmpty == true
                 {
                     page.next = next
@@ -98,7 +98,7 @@ extension KeyValueMachine {
         var events: [KeyValueEvent] = []
         var size = 0
         for position in positions {
-            guard size < maxBytes, !budget.isUsedUp else { return nil }
+            guard size < maxBytes, !budget.isExhausted else { return nil }
             let event = try event(at: position, withPrevious: withPrevious, budget: &budget)
             size += event.size
             events.append(event)

@@ -143,12 +143,12 @@ struct SpanTree<Value: Sendable>: Sendable {
     }
 
     private mutating func balance(_ top: Index) -> Index {
-        if tilt(of: top) > 1, let child = nodes[top].left {
-            if tilt(of: child) < 0 { nodes[top].left = rotateLeft(child) }
+        if balanceFactor(of: top) > 1, let child = nodes[top].left {
+            if balanceFactor(of: child) < 0 { nodes[top].left = rotateLeft(child) }
             return rotateRight(top)
         }
-        if tilt(of: top) < -1, let child = nodes[top].right {
-            if tilt(of: child) > 0 { nodes[top].right = rotateRight(child) }
+        if balanceFactor(of: top) < -1, let child = nodes[top].right {
+            if balanceFactor(of: child) > 0 { nodes[top].right = rotateRight(child) }
             return rotateLeft(top)
         }
         return update(top)
@@ -182,7 +182,7 @@ struct SpanTree<Value: Sendable>: Sendable {
     }
 
     private func height(of node: Index?) -> Int { node.map { nodes[$0].height } ?? 0 }
-    private func tilt(of node: Index) -> Int { height(of: nodes[node].left) - height(of: nodes[node].right) }
+    private func balanceFactor(of node: Index) -> Int { height(of: nodes[node].left) - height(of: nodes[node].right) }
 
     /// Compares two keys as unsigned bytes. Nil is above all keys.
     private func compare(_ key: [UInt8]?, _ other: [UInt8]?) -> Int {

@@ -85,7 +85,7 @@ package final class ArchiveWriter: Sendable {
                 return
             }
             let name = end.file.descriptor.path
-            do { try folder.checkThatInPlace(name, openAs: end.file.descriptor.number) } catch {
+            do { try folder.checkNotReplaced(name, openAs: end.file.descriptor.number) } catch {
                 throw StorageError(.io, "\(name) was removed or replaced while it was written: rerun the command")
             }
             // After an error, the end of the file is not known.

@@ -45,7 +45,7 @@ final class ClientEndpoints {
     func contains(_ address: RaftAddress) -> Bool { all.contains(address) || given.contains(address) }
 
     /// Moves on to the next endpoint. Of many calls that fail at one endpoint, only the first does so.
-    func passOver(_ address: RaftAddress) {
+    func skipEndpoint(_ address: RaftAddress) {
         if current == address { cursor = (cursor + 1) % all.count }
     }
 

@@ -102,12 +102,12 @@ final class ClientOperation {
                 retry(after: error, at: route)
             }
         }
-        if self.generation == generation, round.tried.last == route { passOverIfSlow(route) }
+        if self.generation == generation, round.tried.last == route { skipEndpointIfSlow(route) }
     }
 
     /// Tries the next route too if `route` has no connection soon. A node that hangs, or an address that drops packets,
     /// must not use up the time of the call.
-    private func passOverIfSlow(_ route: ClientRoute, after delay: Duration? = nil) {
+    private func skipEndpointIfSlow(_ route: ClientRoute, after delay: Duration? = nil) {
         let delay = delay ?? max(.milliseconds(100), min(Self.headStart, timeout / 8))
         let generation = generation
         attemptTimer?.cancel()
@@ -115,7 +115,7 @@ final class ClientOperation {
             guard let self, self.generation == generation, case .waiting = phase else { return }
             // The addresses of a host name may become known later. Without backoff, the timers of many calls could keep
             // a busy event loop from the very socket that they wait for.
-            guard let next = nextRoute else { return passOverIfSlow(route, after: delay * 2) }
+            guard let next = nextRoute else { return skipEndpointIfSlow(route, after: delay * 2) }
             router.avoid(route)
             attempt(at: next)
         }

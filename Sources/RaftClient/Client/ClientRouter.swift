@@ -121,7 +121,7 @@ final class ClientRouter {
     /// Makes the next call go to another node than the one at the end of `route`.
     func avoid(_ route: ClientRoute) {
         forgetLeader(at: route)
-        endpoints.passOver(route.address)
+        endpoints.skipEndpoint(route.address)
         endpoints.lookUpNames()
         // The address may be that of a load balancer, where a new connection leads to another node.
         if case .open(let connection) = links[route], eventLoop.now - connection.lastSuccess >= .seconds(1) {

@@ -109,7 +109,7 @@ public final class RaftClientSession: Replicated {
     public func close() async {
         let timeout = min(client.options.timeout, .seconds(1))
         // Waits for a session that is just being opened, and closes it too.
-        await anotherOpens(until: ContinuousClock.now + timeout)
+        await waitForOpening(until: ContinuousClock.now + timeout)
         let session: SessionID? = phase.withLock { phase in
             guard case .open(let opened, _) = phase else { return nil }
             phase = .closed
@@ -128,7 +128,7 @@ public final class RaftClientSession: Replicated {
             }
             if let known { return known }
             if isFirst() { return try await open(until: end) }
-            await anotherOpens(until: end)
+            await waitForOpening(until: end)
             guard !Task.isCancelled else {
                 throw RaftError(.cancelled, "the call was cancelled before anything was sent")
             }
@@ -170,7 +170,7 @@ public final class RaftClientSession: Replicated {
     }
 
     /// Waits while another call opens the session, until `end` or until the task is cancelled.
-    private func anotherOpens(until end: ContinuousClock.Instant) async {
+    private func waitForOpening(until end: ContinuousClock.Instant) async {
         let isOpening = phase.withLock { phase in
             if case .opening = phase { true } else { false }
         }

@@ -70,7 +70,7 @@ package enum ClusterSpace {
         // If a voter with space does not store entries, those that are low on space would have to, until they are full.
         return !engine.quorum.isSatisfied { slot in
             if slot == engine.ownSlot { return !engine.isLowOnSpace }
-            return !peers[slot].fitness.isLowOnSpace && engine.isInTouch(slot) && !peers[slot].isDiskFull
+            return !peers[slot].fitness.isLowOnSpace && engine.isResponsive(slot) && !peers[slot].isDiskFull
         }
     }
 
@@ -80,7 +80,8 @@ package enum ClusterSpace {
             guard engine.membership.isVoter(peer.member) else { return false }
             if peer.member == engine.member { return engine.condition.fitness.hasOutgrownDisk }
             // A voter that deletions do not reach would stop writes for ever. A snapshot does not fit on its disk.
-            let receivesEntries = engine.isInTouch(slot) && !peer.isDiskFull && peer.matchIndex >= engine.log.base.index
+            let receivesEntries =
+                engine.isResponsive(slot) && !peer.isDiskFull && peer.matchIndex >= engine.log.base.index
             return peer.fitness.hasOutgrownDisk && receivesEntries && peer.mode != .snapshot && !peer.isHalted
         }
     }

@@ -47,7 +47,7 @@ extension Applier {
     private func endEntry() -> Bool {
         liveness.countStep()
         state.budget.record(at: now)
-        return state.budget.isUsedUp || state.collectsOutputs && outputs.hasFullBatch
+        return state.budget.isExhausted || state.collectsOutputs && outputs.hasFullBatch
     }
 
     /// Shows the state machine the next 32 commands, at every 32nd position. For a few commands that gains nothing.

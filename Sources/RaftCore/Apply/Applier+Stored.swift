@@ -178,7 +178,7 @@ extension Applier {
         let (delay, isOverdue) = stored.recordFailure(cause)
         reportApplied(through: min(state.applied, index))
         guard !isOverdue else {
-            haltForNow(stored, before: state.applied.next, because: cause, for: delay)
+            haltTemporarily(stored, before: state.applied.next, because: cause, for: delay)
             return fail(waiters, refusal)
         }
         state.waitsFor = .endOfPause
@@ -187,7 +187,7 @@ extension Applier {
     }
 
     /// Halts the state machine, and has `resumeAfterHalt` called after `delay` nanoseconds.
-    func haltForNow(_ stored: StoredState, before index: LogIndex, because cause: any Error, for delay: UInt64) {
+    func haltTemporarily(_ stored: StoredState, before index: LogIndex, because cause: any Error, for delay: UInt64) {
         if stored.postpone(before: index) {
             let isFull = (cause as? StorageError)?.code == .full
             halt(
@@ -198,7 +198,7 @@ extension Applier {
         report(.applyLater(delay, "\(cause)"))
     }
 
-    /// Returns the requests that a state machine retries after `haltForNow`.
+    /// Returns the requests that a state machine retries after `haltTemporarily`.
     func resumeAfterHalt() -> [ApplyRequest] {
         guard state.condition == .halted, let retries = stored?.retries(through: state.orderedThrough) else {
             return []

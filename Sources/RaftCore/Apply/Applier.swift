@@ -211,7 +211,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             handleHeld()
         case .notStored(let snapshot, let cause):
             state.endWait(for: .restoration)
-            if let stored { haltForNow(stored, before: snapshot.last.index, because: cause, for: 10_000_000_000) }
+            if let stored { haltTemporarily(stored, before: snapshot.last.index, because: cause, for: 10_000_000_000) }
             handleHeld()
         case .replayChecked(let reason):
             finishReplayCheck(reasonToHalt: reason)
@@ -274,7 +274,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .backupView(let backup):
             let isReadable =
                 state.condition == .working && !isUnconfirmed
-                || backup.acceptsHalt && (isHaltedForNow || isHaltedCleanly)
+                || backup.acceptsHalt && (isHaltedTemporarily || isHaltedCleanly)
             backup.end(in: state, isReadable: isReadable) { try machine.snapshot() }
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin): restore(snapshot, begin)
@@ -309,7 +309,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         guard !isQuarantined else { return read.fail(.quarantined) }
         guard !isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
         // By now the driver knows of the halt. Its error names the leader.
-        let isExempt = read.acceptsHalt && isHaltedForNow
+        let isExempt = read.acceptsHalt && isHaltedTemporarily
         guard isExempt || state.condition != .halted else { return report(.unproven(read)) }
         // Take the state first, and then check the clock again (rule R4).
         let seen = machine
@@ -343,7 +343,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     /// Whether the state machine waits for its disk or its library, and still has the state of its last commit (rules
     /// C13, C17).
-    private var isHaltedForNow: Bool {
+    private var isHaltedTemporarily: Bool {
         state.condition == .halted && (stored?.isPostponed == true || state.librarySearch != nil) && !isUnconfirmed
             && !state.isCorrupt
     }
@@ -428,7 +428,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                 try storage.entries(in: state.applied..<state.applied.next, maxBytes: 1).term(at: 0)
             }
             while state.applied < index {
-                if state.budget.isUsedUp {
+                if state.budget.isExhausted {
                     reportApplied(through: state.applied)
                     if isInline {
                         return pause(before: .apply(through: index, entries: Array(cached), waiters: waiters))
@@ -507,7 +507,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// Begins to count the time of a request, and returns whether there is time for it.
     private func beginWork() -> Bool {
         state.budget.begin(at: now)
-        return !state.budget.isUsedUp
+        return !state.budget.isExhausted
     }
 
     /// Pauses before `rest`, so that the driver's queue can do other work. Otherwise many commands or reads in a row

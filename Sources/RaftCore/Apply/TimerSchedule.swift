@@ -28,7 +28,7 @@ struct TimerSchedule {
         // comes no nearer, and the alarm would fire repeatedly.
         guard deadline != .max, !isRunning, engine.role == .leader, engine.halt == nil, !engine.isQuarantined,
             !engine.hasFailed,
-            engine.appliedIndex >= engine.leadership.termStart, !engine.logClock.standsStill
+            engine.appliedIndex >= engine.leadership.termStart, !engine.logClock.isTimePaused
         else { return .distantFuture }
         let due = now + (deadline - min(deadline, engine.logTime(at: now)))
         return deadline == lastDeadline ? max(due, notBefore) : due

@@ -88,7 +88,7 @@ struct CallErrors {
         let missing = engine.members(without: needed)
         var reason = "all members know it, so it will be used soon: retry"
         if engine.options.holdsVersion { reason = "all members know it, but it is held: run `raftctl raise-version`" }
-        if !missing.isEmpty { reason = "\(missing.namedWithHave) an older release, or no connection to this node" }
+        if !missing.isEmpty { reason = "\(missing.subjectWithHave) an older release, or no connection to this node" }
         return RaftError(
             .notSupported,
             "the command needs version \(needed) of the state machine, and the cluster uses \(used): "

@@ -6,7 +6,7 @@ package import RaftMembership
 /// the state that clients have seen, unless it is corrupt. So nodes of a new release never outvote the references, and
 /// a reference never overwrites a state without a majority.
 package struct DigestTally: Hashable, Sendable {
-    private struct Voice {
+    private struct Ballot {
         let hash: UInt64?
         let isVoter: Bool
         let isQuarantined: Bool
@@ -38,15 +38,15 @@ package struct DigestTally: Hashable, Sendable {
     package init(_ digests: [NodeID: StateDigest], in membership: Membership, status: (NodeID) -> RaftStatus?) {
         let audit = membership.audit
         let nodes = membership.members.map(\.member.id)
-        let voices = nodes.map { node in
+        let ballots = nodes.map { node in
             let status = status(node)
-            return Voice(
+            return Ballot(
                 hash: digests[node]?.hash, isVoter: membership.isVoter(node), isQuarantined: audit.isQuarantined(node),
                 isEstablished: status?.isEstablished(under: audit) ?? true,
                 isCopy: status?.copiedAt ?? .zero > audit.unanimousAt)
         }
-        let voters = voices.filter(\.isVoter)
-        let compared = voices.filter { $0.hash != nil && !$0.isQuarantined }
+        let voters = ballots.filter(\.isVoter)
+        let compared = ballots.filter { $0.hash != nil && !$0.isQuarantined }
         hashes = digests.compactMapValues(\.hash)
         isAwaited = nodes.contains { digests[$0]?.isPending == true }
         isSplit = Set(compared.map(\.hash)).count > 1

@@ -63,7 +63,7 @@ extension Driver {
             case .subscribe(let subscriber, let id):
                 if phase == .stopped { subscriber.finish() } else { observer.subscribe(subscriber, id: id) }
             case .unsubscribe(let id): observer.unsubscribe(id: id)
-            case .alarm: alarmRang()
+            case .alarm: handleAlarm()
             case .beat:
                 host.liveness.countIteration()
                 host.storage.beat()

@@ -58,7 +58,7 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) var laterRun: (run: MemberRun, leaderCommit: LogIndex)?
     // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.
     @exclusivity(unchecked) private var contents = Mailbox.Contents()
-    @exclusivity(unchecked) private var inHand = Effects()
+    @exclusivity(unchecked) private var currentEffects = Effects()
 
     init(
         _ machine: some StateMachine, _ engine: RaftEngine, on host: NodeHost, guards: StateMachineGuards,
@@ -317,9 +317,9 @@ package final class Driver: Job, @unchecked Sendable {
         while !engine.effects.orders.isEmpty || !engine.effects.messages.isEmpty {
             // Publish the expiry of the lease before sending anything that could revoke it early (rule R5).
             applyQueue.gate.publish(engine.leaseEnd)
-            engine.drainOrdersAndMessages(into: &inHand)
-            inHand.orders.reverseInPlace()
-            while let order = inHand.orders.popLast() {
+            engine.drainOrdersAndMessages(into: &currentEffects)
+            currentEffects.orders.reverseInPlace()
+            while let order = currentEffects.orders.popLast() {
                 guard case .apply(let index) = order else {
                     carryOut(order)
                     continue
@@ -334,8 +334,8 @@ package final class Driver: Job, @unchecked Sendable {
 
     /// Sends the messages among the effects that are being carried out.
     func sendMessages() {
-        inHand.messages.reverseInPlace()
-        while let envelope = inHand.messages.popLast() { send(envelope) }
+        currentEffects.messages.reverseInPlace()
+        while let envelope = currentEffects.messages.popLast() { send(envelope) }
     }
 
     func send(_ envelope: Envelope) {
@@ -346,21 +346,23 @@ package final class Driver: Job, @unchecked Sendable {
     /// Writes all pending batches to storage as one group: on storage's queue, or here if commits return at once.
     func flushStorage() {
         guard !engine.effects.writes.isEmpty else { return }
-        engine.drainWrites(into: &inHand)
+        engine.drainWrites(into: &currentEffects)
         defer {
-            inHand.writes.clear()
-            inHand.writeIDs.clear()
+            currentEffects.writes.clear()
+            currentEffects.writeIDs.clear()
         }
         // After a failure, nothing more is written (rule D2).
         guard phase == .running else { return }
-        observer.willWrite(inHand.writes)
-        guard host.storage.isInline else { return host.storage.writer.submit(&inHand.writes, &inHand.writeIDs) }
+        observer.willWrite(currentEffects.writes)
+        guard host.storage.isInline else {
+            return host.storage.writer.submit(&currentEffects.writes, &currentEffects.writeIDs)
+        }
         do {
-            if let outcome = try host.storage.write(inHand.writes, inHand.writeIDs) {
+            if let outcome = try host.storage.write(currentEffects.writes, currentEffects.writeIDs) {
                 for id in outcome.persisted { step(.persisted(id)) }
                 if !outcome.rejected.isEmpty { step(.writesRejected(outcome.rejected, outcome.reason)) }
             } else {
-                for position in inHand.writeIDs.indices { step(.persisted(inHand.writeIDs[position])) }
+                for position in currentEffects.writeIDs.indices { step(.persisted(currentEffects.writeIDs[position])) }
             }
         } catch {
             fail(.storage(error))
@@ -399,8 +401,8 @@ package final class Driver: Job, @unchecked Sendable {
     }
 
     /// Handles the timer, and steps the engine if its deadline has passed.
-    func alarmRang() {
-        observer.timerRang(late: now - alarm.deadline)
+    func handleAlarm() {
+        observer.recordTimerDelay(late: now - alarm.deadline)
         alarm.rang()
         stopIfRolledBack()
         announceAdmission()

@@ -14,7 +14,7 @@ package struct LogClock: Hashable, Sendable {
     private var term = Term.zero
     private var since = Instant.origin
     /// Whether a leader's time stands still, because no client could renew its lease.
-    private(set) var standsStill = false
+    private(set) var isTimePaused = false
     /// The time by which a leader's applied index follows its last one.
     private var applying = Lag()
 
@@ -29,7 +29,7 @@ package struct LogClock: Hashable, Sendable {
         }
         self.term = term
         since = now
-        standsStill = false
+        isTimePaused = false
         applying = Lag()
     }
 
@@ -40,13 +40,13 @@ package struct LogClock: Hashable, Sendable {
     }
 
     /// Pauses or resumes a leader's time. Call `advance` first.
-    mutating func standStill(_ standsStill: Bool) { self.standsStill = standsStill }
+    mutating func setTimePaused(_ isTimePaused: Bool) { self.isTimePaused = isTimePaused }
 
     /// Returns a leader's time at `now`.
     /// - Parameter longest: The longest time since the last `advance` that counts. During a longer pause, no client
     ///   could renew its lease.
     func read(at now: Instant, longest: UInt64) -> UInt64 {
-        let passed = !standsStill && now - since <= longest ? now - since : 0
+        let passed = !isTimePaused && now - since <= longest ? now - since : 0
         return min(max(time + passed, applied, 1), maximumWireValue - 1)
     }
 
@@ -96,7 +96,7 @@ extension RaftEngine {
         // a long queue of slow commands.
         let stall = logClock.measureStall(applied: appliedIndex, last: log.last.index, at: now)
         let isStalled = stall > options.electionTimeout.upperBound
-        logClock.standStill(isStalled || leadership.admission.pausesTime)
+        logClock.setTimePaused(isStalled || leadership.admission.pausesTime)
     }
 
     mutating func admissionChanged(_ notice: AdmissionNotice) {

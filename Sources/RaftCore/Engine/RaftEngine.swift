@@ -117,7 +117,7 @@ package struct RaftEngine: Hashable, Sendable {
         commitAtStart = hardState.commitHint
         startID = MemberRun.start(counter: hardState.startCounter, random: arguments.seed)
         snapshots = SnapshotState(newest: recovered.snapshot, lost: recovered.lostSnapshot, sizes: LogSizes(recovered))
-        joining = Joining(wayToBeginAnew: recovered.wayToBeginAnew)
+        joining = Joining(rejoinAdvice: recovered.rejoinAdvice)
         // The state machine is restored before entries are applied (rule S2).
         applySubmitted = covered
         appliedIndex = recovered.snapshot == nil ? covered : .zero

@@ -231,7 +231,7 @@ final class HealthTracker {
         let hasCommitted = committed.check(reached: engine.commitIndex, within: deadline, at: now)
         let responds = now - (machine.pinged ?? now) <= deadline
         let isHung = !executed.check(reached: engine.appliedIndex, within: deadline, at: now) || !responds
-        guard takesPart(&engine), leads || engine.ownSlot != nil, !engine.isReceivingSnapshot else {
+        guard isParticipating(&engine), leads || engine.ownSlot != nil, !engine.isReceivingSnapshot else {
             return Abilities(isHung: isHung)
         }
 
@@ -247,7 +247,7 @@ final class HealthTracker {
             stores: hasStored && eligibility.canStore, serves: serves, commits: leads && hasCommitted, isHung: isHung)
     }
 
-    private func takesPart(_ engine: inout RaftEngine) -> Bool {
+    private func isParticipating(_ engine: inout RaftEngine) -> Bool {
         let hasLeft = engine.isRemoved && engine.role != .leader
         return !engine.hasFailed && !engine.mayHaveLostData && !engine.isRestorePending && !hasLeft
     }
@@ -262,7 +262,7 @@ final class HealthTracker {
 
     /// Returns a report for each peer that is not informed. Two learners have nothing to tell each other.
     private func reports(_ engine: inout RaftEngine, at now: Instant) -> [Envelope] {
-        guard takesPart(&engine) else { return [] }
+        guard isParticipating(&engine) else { return [] }
         let membership = engine.membership
         let reportsToAll = engine.isVoter || engine.role == .leader
         var peers = membership.members.map(\.member).filter { reportsToAll || membership.isVoter($0.id) }

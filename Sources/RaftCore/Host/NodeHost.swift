@@ -91,7 +91,7 @@ package final class NodeHost: @unchecked Sendable {
 
     /// Does the periodic work of storage, and updates what handshakes show. A new term must be durable first.
     func endIteration(_ engine: inout RaftEngine, at now: Instant) {
-        if now >= storage.nextWatch { storage.lookAfterData(at: now, snapshot: engine.snapshots.newest?.id) }
+        if now >= storage.nextWatch { storage.watchDataIfDue(at: now, snapshot: engine.snapshots.newest?.id) }
         if handshakes.hasLeader != (engine.leader != nil) {
             handshakes.hasLeader.toggle()
             runs.show(hasLeader: handshakes.hasLeader)
@@ -201,7 +201,7 @@ package final class NodeHost: @unchecked Sendable {
         throws(NodeFailure) -> Input?
     {
         let canReadmit = rejection?.canReadmit == true
-        guard !engine.hasFailed, canReadmit || engine.mayBeToldOfAmnesia(by: peer) else { return nil }
+        guard !engine.hasFailed, canReadmit || engine.acceptsAmnesiaClaim(by: peer) else { return nil }
         handshakes.record(peer, rejects: rejection != nil, at: now)
         if let rejection, canReadmit || handshakes.rejectingPeerCount > 1 {
             throw giveUpIncarnation(

@@ -61,7 +61,7 @@ struct PeerDirectory {
             guard half.count - silent.count < needed, let shortest = silent.map({ silences[$0] }).min() else {
                 continue
             }
-            let nodes = silent.map { members[$0].member.id }.namedWithHave
+            let nodes = silent.map { members[$0].member.id }.subjectWithHave
             return
                 "\(needed) of \(half.count) voters are needed; \(nodes) not been heard from for "
                 + "\(shortest / 1_000_000_000) s: start the nodes that are down, or see “Quorum loss” in "
@@ -73,7 +73,7 @@ struct PeerDirectory {
 
 extension [NodeID] {
     /// A text such as `node 2 has` or `nodes 2, 3 and 4 have`.
-    var namedWithHave: String {
+    var subjectWithHave: String {
         guard let last, count > 1 else { return "node \(first ?? 0) has" }
         return "nodes \(dropLast().map { "\($0)" }.joined(separator: ", ")) and \(last) have"
     }

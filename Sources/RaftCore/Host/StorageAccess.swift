@@ -79,12 +79,12 @@ final class StorageAccess: @unchecked Sendable {
 
     /// Runs `watch` if it is due. The driver calls this in every iteration.
     /// - Parameter snapshot: The newest snapshot.
-    func lookAfterData(at now: Instant, snapshot: SnapshotID?) {
+    func watchDataIfDue(at now: Instant, snapshot: SnapshotID?) {
         nextWatch = now + StorageMonitor.interval
         watch?.wake(snapshot: snapshot)
     }
 
-    /// The time at which `lookAfterData` must run even if nothing else happens, because the mark is behind the data.
+    /// The time at which `watchDataIfDue` must run even if nothing else happens, because the mark is behind the data.
     var nextAlarm: Instant { watch?.isMarkStale == true ? nextWatch : .distantFuture }
 
     /// Stops the queue of the watch. Any thread may call this.

@@ -61,7 +61,7 @@ public struct RecoveredLog: Hashable, Sendable {
     package var amnesia: Amnesia?
     /// Instructions for starting over as a new node; nil unless the node's mark belongs to an earlier incarnation. The
     /// node waits until a configuration contains its current incarnation.
-    package var wayToBeginAnew: String?
+    package var rejoinAdvice: String?
     /// The first corruption, in one line.
     package var fault: String?
     /// Whether an unreadable entry may be a configuration, so that the members are not known for certain.

@@ -157,7 +157,7 @@ extension EngineEvent {
             tracer.error(
                 .machineHalted,
                 "the state machine of node \(own) has halted before entry \(halt.index): \(halt.reason); the node "
-                    + "still votes and stores entries; \(halt.wayOut)",
+                    + "still votes and stores entries; \(halt.recoveryAdvice)",
                 fields: [.index(halt.index.rawValue), .reason(halt.reason)])
         case .machineResumed(let index):
             tracer.notice(
@@ -214,7 +214,7 @@ extension EngineEvent {
 }
 
 extension RaftStatus.Halt {
-    fileprivate var wayOut: String {
+    fileprivate var recoveryAdvice: String {
         if isTemporary { return "it resumes when the write succeeds" }
         return switch cause {
         case .library: "raftctl status says whether it needs another library, or gets a snapshot"

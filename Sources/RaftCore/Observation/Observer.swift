@@ -223,7 +223,7 @@ package final class Observer: @unchecked Sendable {
     // MARK: Slow parts
 
     /// Records by how many nanoseconds the driver's timer was late.
-    func timerRang(late delay: UInt64) { slowness.timerRang(late: delay) }
+    func recordTimerDelay(late delay: UInt64) { slowness.recordTimerDelay(late: delay) }
 
     /// Reports slow parts to the operator, about once a second (rule P10).
     /// - Returns: false if no check is due.

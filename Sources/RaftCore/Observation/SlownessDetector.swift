@@ -48,7 +48,7 @@ struct SlownessDetector {
     private var applying = Lag()
 
     /// Records by how many nanoseconds a timer was late.
-    mutating func timerRang(late delay: UInt64) { timerDelay = max(timerDelay, delay) }
+    mutating func recordTimerDelay(late delay: UInt64) { timerDelay = max(timerDelay, delay) }
 
     /// Records the time until a peer answered. The shortest one counts, because a lost message makes one look longer.
     mutating func answered(by peer: NodeID, after time: UInt64) {
@@ -161,7 +161,7 @@ struct SlownessDetector {
         // Elections do not wait for learners.
         times.removeAll { if case .roundTrip(let id) = $0.part { !engine.membership.isVoter(id) } else { false } }
         for (slot, peer) in engine.progress.enumerated()
-        where slot != engine.ownSlot && peer.mode == .replicate && engine.isInTouch(slot) {
+        where slot != engine.ownSlot && peer.mode == .replicate && engine.isResponsive(slot) {
             times.append((.follower(peer.member.id), peer.times.lag.waited(at: now)))
         }
     }

@@ -41,7 +41,7 @@ struct LibraryPolicy {
         let isVoterReady = engine.progress.enumerated().contains { slot, peer in
             guard engine.membership.voters.contains(peer.member.id) else { return false }
             if peer.member == engine.member { return use.next == own }
-            return peer.request == .endSwitch(use.since) && engine.isInTouch(slot)
+            return peer.request == .endSwitch(use.since) && engine.isResponsive(slot)
         }
         return isVoterReady ? use.since : nil
     }

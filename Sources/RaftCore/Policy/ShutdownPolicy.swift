@@ -58,7 +58,7 @@ struct ShutdownPolicy: Sendable {
     /// Returns whether a voter keeps running that may become able to lead.
     private func mayGetSuccessor(_ engine: RaftEngine) -> Bool {
         engine.membership.members.indices.contains { slot in
-            slot != engine.ownSlot && engine.quorum.contains(slot) && engine.isInTouch(slot)
+            slot != engine.ownSlot && engine.quorum.contains(slot) && engine.isResponsive(slot)
                 && engine.eligibility(of: slot).mayRecoverSoon
         }
     }

@@ -66,7 +66,7 @@ struct SuccessionPolicy {
             return nil
         }
         isYielding = expectsEstablishedVoter(view)
-        if let transfer = giveWayToQuorum(view) { return transfer }
+        if let transfer = yieldToQuorum(view) { return transfer }
         guard let (target, advantage, age) = betterLeader(view) else { return nil }
         let own = view.fitness
         let other = target.fitness
@@ -143,7 +143,7 @@ struct SuccessionPolicy {
     ///
     /// A voter that stores nothing still answers heartbeats. So check-quorum keeps this leader (V9), and its followers
     /// ignore the candidates that it does not reach.
-    private mutating func giveWayToQuorum(_ view: LeaderView) -> Transfer? {
+    private mutating func yieldToQuorum(_ view: LeaderView) -> Transfer? {
         let silent = view.silentVoters
         let isBlocked = !canCommit(view)
         let links = view.peers.filter { peer in

@@ -34,7 +34,7 @@ final class SnapshotThrottle: Sendable {
     static let quietPauses = 50
     /// The number of pauses after which a worker stops waiting for its slot: 10 seconds. Such a low write rate leaves
     /// enough capacity for all nodes.
-    static let patientPauses = 5000
+    static let maximumSlotPauses = 5000
     /// The growth of the log that does not count for the minimum rate. A worker may have to wait for its first slot.
     static let graceBytes: UInt64 = 4 << 20
 
@@ -73,7 +73,7 @@ final class SnapshotThrottle: Sendable {
             guard queue.pause(nanoseconds: Self.pauseTime) else { return }
             pauses += 1
             progress.pausesUntilQuiet -= 1
-            if pauses == Self.patientPauses { progress.isRoundRobin = false }
+            if pauses == Self.maximumSlotPauses { progress.isRoundRobin = false }
         }
     }
 }

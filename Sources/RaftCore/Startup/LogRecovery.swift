@@ -114,7 +114,7 @@ public struct LogRecovery: Sendable {
         recovered.fault = firstFault
         recovered.detached = detached
         recovered.mayHideConfiguration = mayHideConfiguration
-        return recovered.droppingWhatTheSnapshotCovers().settingApart(after: hardState?.provenThrough ?? .zero)
+        return recovered.droppingEntriesInSnapshot().markingCorrupt(after: hardState?.provenThrough ?? .zero)
     }
 }
 
@@ -130,7 +130,7 @@ extension RecoveredLog {
 
     /// Returns a copy without corruption that the snapshot covers. The log then begins after the snapshot and continues
     /// to the next corruption.
-    func droppingWhatTheSnapshotCovers() -> RecoveredLog {
+    func droppingEntriesInSnapshot() -> RecoveredLog {
         guard var tail = corruption, let covered = snapshot?.last, covered.index >= tail.firstIndex,
             tail.term(at: covered.index) ?? covered.term == covered.term,
             tail.nextTerm(after: covered.index) ?? covered.term >= covered.term
@@ -159,7 +159,7 @@ extension RecoveredLog {
 
     /// Returns a copy with the entries after `proven` moved to the corrupt tail. They come after a replaced entry and
     /// may have followed a different one, so they still do not count (rule D3).
-    func settingApart(after proven: LogIndex) -> RecoveredLog {
+    func markingCorrupt(after proven: LogIndex) -> RecoveredLog {
         guard proven > .zero, proven >= terms.base.index, proven < terms.last.index else { return self }
         var rest = self
         rest.terms.truncate(after: proven)

@@ -83,7 +83,7 @@ package final class MarkedStorage: CompleteStorage {
         }
         let isSuspended = isLaterIncarnation ?? false || recovered.amnesia != nil
         if isSuspended {
-            recovered.wayToBeginAnew = NodeMark.wayToBeginAnew(data: inner.place?.path, mark: store.location)
+            recovered.rejoinAdvice = NodeMark.rejoinAdvice(data: inner.place?.path, mark: store.location)
         }
         state.withLock { state in
             state.mark = mark

@@ -128,14 +128,14 @@ extension NodeMark {
         return StorageError(
             .amnesiac,
             "\(difference) (mark \(location): \(self)): \(Self.consequence); "
-                + Self.wayToBeginAnew(data: data, mark: location))
+                + Self.rejoinAdvice(data: data, mark: location))
     }
 
     private func whenEmpty(_ location: String, _ data: String?) -> StorageError {
         let what =
             "the data directory is empty, but this node has run before as incarnation \(member.incarnation) "
             + "(mark \(location): \(self))"
-        let way = Self.wayToBeginAnew(data: data, mark: location)
+        let way = Self.rejoinAdvice(data: data, mark: location)
         return StorageError(.amnesiac, "\(what): \(Self.consequence); \(way)")
     }
 
@@ -172,7 +172,7 @@ extension NodeMark {
 
     /// Returns the instructions for giving up the old data and starting over. The data may only be out of sight, and
     /// the mark is then all that prevents a bootstrap beside it.
-    static func wayToBeginAnew(data: String?, mark: String) -> String {
+    static func rejoinAdvice(data: String?, mark: String) -> String {
         "check that its disk is mounted; only if that cluster is abandoned, move away both \(data ?? "its data") and "
             + "\(mark) to start as a new node"
     }

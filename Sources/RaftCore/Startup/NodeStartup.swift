@@ -139,15 +139,15 @@ package struct NodeStartup: Sendable {
     }
 
     /// Reports, at each start, whether a new incarnation still waits to be accepted by its cluster.
-    private func sayWhetherItWaits(_ recovered: RecoveredLog) {
+    private func reportPendingAdmission(_ recovered: RecoveredLog) {
         let logged = recovered.configurations.last ?? recovered.snapshot?.configuration
-        guard let wayToBeginAnew = recovered.wayToBeginAnew, let hard = recovered.hardState, let cluster = hard.cluster,
+        guard let rejoinAdvice = recovered.rejoinAdvice, let hard = recovered.hardState, let cluster = hard.cluster,
             logged?.membership.slot(of: hard.member) == nil
         else { return }
         let reason = "this node lost the data that it had in cluster \(cluster)"
         tracer.error(
             .nodeAmnesiac,
-            "\(reason), and waits until a majority of that cluster accepts it as a learner; \(wayToBeginAnew)",
+            "\(reason), and waits until a majority of that cluster accepts it as a learner; \(rejoinAdvice)",
             fields: [.reason(reason)])
     }
 
@@ -263,7 +263,7 @@ package struct NodeStartup: Sendable {
                             + "node, or give this one a directory of its own")
                 }
                 hardState = known
-                sayWhetherItWaits(recovered)
+                reportPendingAdmission(recovered)
             } else {
                 // The data does not show an earlier incarnation. If the cluster knows one, it says so later (rule
                 // M11). The new one must be durable before any other node learns of it.

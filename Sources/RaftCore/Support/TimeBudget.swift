@@ -16,7 +16,7 @@ package struct TimeBudget: Sendable {
     /// - Parameter limit: The time of work after which other work gets a time slice.
     package init(_ limit: Duration) { self.limit = limit.nanoseconds }
 
-    package var isUsedUp: Bool { used >= limit }
+    package var isExhausted: Bool { used >= limit }
 
     /// Records that work begins, after a time without any.
     package mutating func begin(at now: Instant) {

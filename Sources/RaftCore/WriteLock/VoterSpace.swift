@@ -64,7 +64,7 @@ struct VoterSpace {
         for (slot, peer) in engine.progress.enumerated() {
             let isOwn = peer.member == engine.member
             // A voter that is offline, full or halted must not block the others.
-            let applies = engine.isInTouch(slot) && !peer.isDiskFull && !peer.isHalted
+            let applies = engine.isResponsive(slot) && !peer.isDiskFull && !peer.isHalted
             guard isOwn || applies && engine.membership.isVoter(peer.member) else { continue }
             let report = isOwn ? own : peer.space
             reports.append(

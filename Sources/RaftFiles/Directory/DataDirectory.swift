@@ -85,7 +85,7 @@ package struct DataDirectory: Sendable {
     package var identity: UInt64 { Platform.identity(ofFileAt: path + "/OWNER") }
 
     /// Throws if the file opened as `descriptor` is no longer the one at the path `file`.
-    package func checkThatInPlace(_ file: String, openAs descriptor: Int32) throws(StorageError) {
+    package func checkNotReplaced(_ file: String, openAs descriptor: Int32) throws(StorageError) {
         var used = stat()
         var found = stat()
         guard fstat(descriptor, &used) == 0 else { return }

@@ -50,7 +50,7 @@ package final class DirectoryLock: Sendable {
 
     /// Throws if `directory` is not the one that was locked.
     func check(_ directory: DataDirectory) throws(StorageError) {
-        try directory.checkThatInPlace(descriptor.path, openAs: descriptor.number)
+        try directory.checkNotReplaced(descriptor.path, openAs: descriptor.number)
     }
 
     private static func holder(_ file: borrowing StorageFile) -> String {

@@ -11,7 +11,7 @@ final class GradualRemoval: Sendable {
     /// The size up to which a file is freed at once.
     static let smallSize = 8 * step
 
-    private let isAtWork = Atomic(false)
+    private let isRunningJob = Atomic(false)
     private let pause: @Sendable () -> Void
 
     /// - Parameter pause: Waits between two steps.
@@ -22,7 +22,7 @@ final class GradualRemoval: Sendable {
     @discardableResult
     func free(_ file: OpenFile) -> Bool {
         // One file at a time, so that the space of others never waits.
-        guard let size = Self.sizeToFree(of: file.descriptor.number), !isAtWork.exchange(true, ordering: .relaxed)
+        guard let size = Self.sizeToFree(of: file.descriptor.number), !isRunningJob.exchange(true, ordering: .relaxed)
         else { return false }
         // The thread exits after this job.
         WorkerThread(name: "raft-remove").schedule { [self] in
@@ -31,7 +31,7 @@ final class GradualRemoval: Sendable {
                 size -= Self.step
                 pause()
             }
-            isAtWork.store(false, ordering: .relaxed)
+            isRunningJob.store(false, ordering: .relaxed)
         }
         return true
     }

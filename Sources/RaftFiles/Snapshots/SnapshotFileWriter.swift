@@ -40,7 +40,7 @@ final class SnapshotFileWriter: SnapshotWriter {
 
     func append(_ bytes: UnsafeRawBufferPointer) throws {
         try state.withLock { state in
-            try checkThatItGoesOn(state)
+            try requireUnfinished(state)
             if state.direct == nil {
                 try descriptor.write(bytes, at: state.size)
             } else {
@@ -74,7 +74,7 @@ final class SnapshotFileWriter: SnapshotWriter {
 
     func finish(as snapshot: Snapshot) throws {
         try state.withLock { state in
-            try checkThatItGoesOn(state)
+            try requireUnfinished(state)
             guard file.id == nil || file.id == snapshot.id, state.size == snapshot.size else {
                 throw StorageError(
                     .misuse, "\(descriptor.path), with \(state.size) bytes, is not snapshot \(snapshot.id)")
@@ -105,7 +105,7 @@ final class SnapshotFileWriter: SnapshotWriter {
         }
     }
 
-    private func checkThatItGoesOn(_ state: borrowing State) throws(StorageError) {
+    private func requireUnfinished(_ state: borrowing State) throws(StorageError) {
         guard !state.isOver else { throw StorageError(.misuse, "\(descriptor.path) was already finished or discarded") }
     }
 

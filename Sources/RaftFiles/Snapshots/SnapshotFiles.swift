@@ -28,7 +28,7 @@ final class SnapshotFiles: SnapshotStore {
     }
 
     func create() throws -> any SnapshotWriter {
-        try checkThatItIsOpen()
+        try requireOpen()
         let file = SnapshotFile.building
         let path = directory.path(of: file)
         try directory.remove(path)
@@ -36,7 +36,7 @@ final class SnapshotFiles: SnapshotStore {
     }
 
     func resume(_ snapshot: Snapshot) throws -> any SnapshotWriter {
-        try checkThatItIsOpen()
+        try requireOpen()
         let file = SnapshotFile.part(snapshot.id)
         for other in try directory.snapshotFiles() where other.isPart && other != file {
             try directory.remove(directory.path(of: other))
@@ -51,7 +51,7 @@ final class SnapshotFiles: SnapshotStore {
     }
 
     func open(_ snapshot: SnapshotID) throws -> any SnapshotReader {
-        try checkThatItIsOpen()
+        try requireOpen()
         let path = directory.path(of: .finished(snapshot))
         return try names.withLock { _ in
             guard try directory.exists(path) else {
@@ -64,7 +64,7 @@ final class SnapshotFiles: SnapshotStore {
     func close() { isClosed.store(true, ordering: .relaxed) }
 
     /// Throws once closed, because another process may use the directory then.
-    private func checkThatItIsOpen() throws(StorageError) {
+    private func requireOpen() throws(StorageError) {
         guard !isClosed.load(ordering: .relaxed) else {
             throw StorageError(.misuse, "the storage in \(directory.path) was closed")
         }

@@ -84,7 +84,7 @@ package final class Certificates: Sendable {
         }
         state = Mutex(State(loaded: loaded, revoked: revoked))
         warnOfExpiry()
-        scheduleLook()
+        scheduleReloadCheck()
     }
 
     /// The owner of the certificate; nil for that of a gateway.
@@ -208,11 +208,11 @@ package final class Certificates: Sendable {
         }
     }
 
-    private func scheduleLook() {
+    private func scheduleReloadCheck() {
         alarm.set(0, at: MonotonicClock.nanoseconds() + 60_000_000_000) { [weak self] in
             guard let self else { return }
             look()
-            scheduleLook()
+            scheduleReloadCheck()
         }
     }
 

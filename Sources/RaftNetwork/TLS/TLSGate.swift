@@ -32,7 +32,7 @@ final class TLSGate: ChannelInboundHandler {
     private var end: UInt64?
     /// The time before `end` at which the connection is notified, with jitter to spread the reconnects.
     private let notice: Duration
-    private var isTold = false
+    private var isNotified = false
     /// The IP address of the other end.
     private var other = "the other end"
     private var timer: Scheduled<Void>?
@@ -200,8 +200,8 @@ final class TLSGate: ChannelInboundHandler {
         guard left > .zero else { return context.close(promise: nil) }
         let isDue = left <= notice
         schedule(context, in: min(pause, TimeAmount(isDue ? left : left - notice))) { [self] in check(context) }
-        guard isDue, !isTold else { return }
-        isTold = true
+        guard isDue, !isNotified else { return }
+        isNotified = true
         context.fireUserInboundEventTriggered(CertificateEvent.replaced(closesIn: left))
     }
 

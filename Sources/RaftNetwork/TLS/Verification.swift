@@ -82,18 +82,18 @@ final class Verification {
             return which("breaks the name constraints or the policies of its authority: use another authority")
         }
         // A root that the other end has sent along is not what is wrong.
-        func leafWhich(_ defect: String) -> String {
+        func describeLeaf(_ defect: String) -> String {
             path.rejection(of: rejected.isSelfSigned ? path.leaf : rejected, defect)
         }
         let unknown = "no authority in \(authorities.file) has issued"
         let name = CertificateFields.quoted(rejected.issuer)
         let namesakes = (rejection.accepted + authorities.certificates).filter { $0.subject == rejected.issuer }
         guard !namesakes.isEmpty else {
-            return leafWhich(
+            return describeLeaf(
                 "\(unknown): add its issuer \(name) to that file, or append it to the certificate if it is an "
                     + "intermediate authority")
         }
-        let otherSerial = leafWhich("names another serial number of the authority \(name): issue it again")
+        let otherSerial = describeLeaf("names another serial number of the authority \(name): issue it again")
         if rejected != path.leaf, rejected.isSelfSigned, namesakes.contains(where: { $0.key == rejected.key }) {
             return otherSerial
         }
@@ -115,7 +115,7 @@ final class Verification {
         } else if namesakes.contains(where: { rejected.namesKey(of: $0) }) {
             return otherSerial
         }
-        return leafWhich(
+        return describeLeaf(
             "\(unknown): the authority \(name) there has another key, so add the one that has signed it")
     }
 }

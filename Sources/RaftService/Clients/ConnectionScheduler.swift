@@ -25,13 +25,13 @@ final class ConnectionScheduler {
     func begin() -> Bool {
         guard waiting.isEmpty else { return false }
         budget.begin(at: now)
-        return !budget.isUsedUp
+        return !budget.isExhausted
     }
 
     /// Counts a step of work, and returns whether there is time for another one.
     func hasTime() -> Bool {
         budget.record(at: now)
-        return !budget.isUsedUp
+        return !budget.isExhausted
     }
 
     /// Has `runTimeSlice` of a connection called, after the driver and the other waiting connections have had theirs.

@@ -95,7 +95,7 @@ final class QueryRunner: Sendable {
     private func beginWork(at now: Instant) -> Bool {
         state.withLock { state in
             state.budget.begin(at: now)
-            return !state.budget.isUsedUp
+            return !state.budget.isExhausted
         }
     }
 

@@ -53,7 +53,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) private var outbound = ByteBuffer()
     @exclusivity(unchecked) private var isDirty = false
     /// The number of bytes in `outbound` that are answers.
-    @exclusivity(unchecked) private var takenIn = 0
+    @exclusivity(unchecked) private var answerBytes = 0
     /// The number of slots that unanswered requests use.
     @exclusivity(unchecked) var inFlight = 0
     /// Whether a command is being decoded, or waits in `SlowCommands`. Later requests must not overtake it.
@@ -301,7 +301,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     @inline(__always)
     private func encode(_ response: ClientResponse, id: UInt64, size: Int) {
-        takenIn += size
+        answerBytes += size
         let before = outbound.writerIndex
         ClientFrameEncoder.append(response, id: id, to: &outbound)
         // The size of an answer is known only after encoding. If it is too large for this client, it is removed again.
@@ -361,8 +361,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     private func write() {
         guard let context, outbound.readableBytes > 0, context.channel.isWritable else { return }
-        let written = takenIn
-        takenIn = 0
+        let written = answerBytes
+        answerBytes = 0
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.whenComplete { [unread] _ in unread.remove(written) }
         streams?.willWrite(promise.futureResult)
@@ -460,8 +460,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         decoder = ClientFrameDecoder()
         outbound = ByteBuffer()
         dropWaitingAnswers()
-        unread.remove(takenIn)
-        takenIn = 0
+        unread.remove(answerBytes)
+        answerBytes = 0
         for cancel in cancellations.values { cancel() }
         cancellations = [:]
         unread.close()

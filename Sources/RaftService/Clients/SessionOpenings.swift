@@ -18,13 +18,13 @@ struct SessionOpenings {
     private var open: [SessionID: (client: Client, lastUsed: NIODeadline, useTime: TimeAmount)] = [:]
     /// The number of sessions of each client, including those that are being opened.
     private var counts: [Client: Int] = [:]
-    private var nextLook = NIODeadline.uptimeNanoseconds(0)
+    private var nextCheckTime = NIODeadline.uptimeNanoseconds(0)
 
     /// Counts a session that is about to be opened.
     /// - Returns: false if `client` has reached `limit`. The session is then not counted.
     mutating func begin(_ client: Client, limit: Int, now: NIODeadline = .now()) -> Bool {
-        if now >= nextLook {
-            nextLook = now + .seconds(1)
+        if now >= nextCheckTime {
+            nextCheckTime = now + .seconds(1)
             // A session that was not used for this time no longer keeps others out: the cluster may replace it.
             for (session, use) in open where now - use.lastUsed >= use.useTime { close(session) }
         }

@@ -66,7 +66,7 @@ package final class ServiceReporter: Sendable {
         guard isFirst, let notifier else { return }
         alarms.cancel(ServiceAlarm.timeout)
         notifier.post(.state, "READY=1")
-        lookAtStatus()
+        reportStatusIfChanged()
         if watchdogInterval != nil { notifyWatchdog() }
     }
 
@@ -85,7 +85,7 @@ package final class ServiceReporter: Sendable {
         // Otherwise this would report that the node is ready.
         guard isServing else { return }
         notifier?.post(.state, "READY=1")
-        lookAtStatus()
+        reportStatusIfChanged()
     }
 
     /// Reports that the node stops.
@@ -157,10 +157,10 @@ package final class ServiceReporter: Sendable {
     }
 
     /// Sends the answer of `/readyz` as the status, if it has changed.
-    func lookAtStatus() {
+    func reportStatusIfChanged() {
         guard let probe = state.withLock({ $0.health })?.readiness else { return }
         tell("\(probe.isPassing ? "ready" : "not ready"): \(probe.reason)")
-        set(ServiceAlarm.status, in: Self.statusPause) { $0.lookAtStatus() }
+        set(ServiceAlarm.status, in: Self.statusPause) { $0.reportStatusIfChanged() }
     }
 
     private func tell(_ status: String) {

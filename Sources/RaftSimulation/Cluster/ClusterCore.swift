@@ -11,7 +11,7 @@ final class ClusterCore: @unchecked Sendable {
     let world: World
     let network: SimulatedNetwork
     /// The network conditions to restore when a fault ends.
-    var usualWeather: SimulatedNetwork.Weather
+    var usualConditions: SimulatedNetwork.Weather
     let nodes: [SimulatedNode]
     let properties: SafetyProperties
     var handshakes: Handshakes
@@ -23,7 +23,7 @@ final class ClusterCore: @unchecked Sendable {
     var hasOwnStorage = false
     var phase = Phase.safety
     /// Whether new faults may no longer begin.
-    var isCalm: Bool { phase != .safety }
+    var areFaultsOver: Bool { phase != .safety }
     /// Whether the workload's clients begin no calls at present.
     var pausesClients = false
     /// Whether more data may be lost than the cluster can tolerate.
@@ -60,7 +60,7 @@ final class ClusterCore: @unchecked Sendable {
         var random = SeededRandom(seed: seed, of: .cluster)
         self.options = options
         world = World(trace: trace)
-        usualWeather = options.weather
+        usualConditions = options.weather
         handshakes = Handshakes(nodes: options.servers)
         contacts = handshakes
         network = SimulatedNetwork(nodes: options.servers, weather: options.weather, world: world, seed: seed)
@@ -119,7 +119,7 @@ final class ClusterCore: @unchecked Sendable {
     func start(_ node: SimulatedNode) {
         guard node.process == nil else { return }
         guard !mustWaitForRestoredVoters(node) else { return restart(node, after: 100_000_000) }
-        let rememberingPeers = node.corruption == .rolledBackWithMark ? peersRemembering(node) : []
+        let rememberingPeers = node.corruption == .rolledBackWithMark ? peersThatWouldReject(node) : []
         // Its word could mislead others, because a single node is not believed (rules M10, N6).
         if node.corruption == .rolledBackWithMark, rememberingPeers.count < 2 {
             return restart(node, after: 1_000_000_000)
@@ -184,7 +184,7 @@ final class ClusterCore: @unchecked Sendable {
     }
 
     /// Releases processes and events, which retain one another.
-    func dismantle() {
+    func tearDown() {
         for node in nodes {
             node.process?.die()
             node.process = nil
@@ -209,7 +209,7 @@ final class ClusterCore: @unchecked Sendable {
     /// Decides whether the transaction in progress reached the disk: completely, not at all, or as a smaller one.
     private func tearWrites(of process: SimulatedProcess) {
         guard let serialQueue = process.storageQueue, let storage = process.storage, !serialQueue.waiting.isEmpty,
-            !serialQueue.isAtWork,
+            !serialQueue.isRunningJob,
             process.node.disk.random.chance(600)
         else {
             if process.storageQueue?.waiting.isEmpty == false { world.coverage.add(.crashLostWrite) }

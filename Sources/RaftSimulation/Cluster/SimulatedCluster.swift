@@ -31,7 +31,7 @@ final class SimulatedCluster<Machine: StateMachine> {
         if isStarted { for node in core.nodes { core.start(node) } }
     }
 
-    deinit { core.dismantle() }
+    deinit { core.tearDown() }
 
     private func launch(_ process: SimulatedProcess) throws {
         let node = process.node

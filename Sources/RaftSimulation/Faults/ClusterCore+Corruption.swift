@@ -7,7 +7,8 @@ extension ClusterCore {
     /// Corrupts the state of a member, unless the cluster cannot spare it.
     func corruptState(of node: SimulatedNode, _ fault: PlannedFault) {
         let membership = properties.committedConfiguration.membership
-        guard let member = node.member, membership.slot(of: member) != nil, properties.isIntact(member), maySpare(node)
+        guard let member = node.member, membership.slot(of: member) != nil, properties.isIntact(member),
+            hasQuorumWithout(node)
         else { return }
         var random = SeededRandom(seed: fault.salt, of: .stateFaults)
         let part = random.pick([.coldRows, .coldRows, .hotRows, .header] as [SimulatedDatabase.Corruption])

@@ -51,7 +51,7 @@ extension ClusterCore {
     /// Gives a stopped node another database of its cluster, unless the cluster cannot spare the state that it loses.
     func replaceDatabase(of node: SimulatedNode, with database: SimulatedDatabase, for span: UInt64) {
         guard node.corruption == nil else { return }
-        let isSpare = maySpare(node)
+        let isSpare = hasQuorumWithout(node)
         // When the process exits, a write that purges the log may still reach the disk.
         crash(node, restartAfter: span)
         let image = node.disk.image

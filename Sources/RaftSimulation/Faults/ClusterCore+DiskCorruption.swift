@@ -10,7 +10,7 @@ extension ClusterCore {
         guard node.corruption == nil else { return }
         switch fault.kind {
         case .rot:
-            guard mayRot(node) else { return }
+            guard mayCorruptLog(node) else { return }
             crash(node)
             // When the process exits, a write that cuts the log may still reach the disk.
             let length = node.disk.image.last.index - node.disk.image.base.index
@@ -43,9 +43,9 @@ extension ClusterCore {
 
     /// Returns whether entries of the node may rot. The layout of a user's own storage is unknown here; its conformance
     /// suite tests corruption.
-    func mayRot(_ node: SimulatedNode) -> Bool {
+    func mayCorruptLog(_ node: SimulatedNode) -> Bool {
         node.corruption == nil && node.disk.image.last.index - node.disk.image.base.index > 1 && !hasOwnStorage
-            && !node.disk.image.needsState(beyond: node.disk.database.synced.position) && maySpare(node)
+            && !node.disk.image.needsState(beyond: node.disk.database.synced.position) && hasQuorumWithout(node)
     }
 
     /// Returns whether a start reads the body of the node's snapshot. A state on disk may make that needless.
@@ -101,13 +101,14 @@ extension ClusterCore {
         let hasWitness = nodes.prefix(options.nodes).contains {
             $0 !== node && $0.corruption == nil && $0.disk.image.hardState?.cluster != nil
         }
-        return node.disk.image.hardState?.cluster != nil && (allowsAnyLoss && hasWitness || maySpare(node))
+        return node.disk.image.hardState?.cluster != nil && (allowsAnyLoss && hasWitness || hasQuorumWithout(node))
     }
 
     /// Returns whether a quorum of intact disks remains without this one, in any configuration that may be in effect.
-    func maySpare(_ node: SimulatedNode) -> Bool {
+    func hasQuorumWithout(_ node: SimulatedNode) -> Bool {
         let configurations = properties.configurationsInEffect
-        guard !configurations[0].isEmpty, !isCalm, nodes.allSatisfy({ $0.process?.driver?.engine.change == nil }) else {
+        guard !configurations[0].isEmpty, !areFaultsOver, nodes.allSatisfy({ $0.process?.driver?.engine.change == nil })
+        else {
             return false
         }
         func remains(_ member: Member) -> Bool { member.id != node.id && properties.isIntact(member) }
@@ -123,7 +124,7 @@ extension ClusterCore {
     /// Restores an old copy of both data and mark. Nothing on this node shows the loss, so two peers must remember
     /// its later state. Without them the loss could not be detected (rules M10, N6), and nothing is done.
     private func rollBackWithMark(_ node: SimulatedNode, tries: Int) {
-        guard node.corruption == nil, !isCalm, mayLose(node) else { return }
+        guard node.corruption == nil, !areFaultsOver, mayLose(node) else { return }
         for copy in node.disk.copies where copy.image.hardState?.member == node.disk.image.hardState?.member {
             let rememberingPeers = nodes.filter { $0 !== node && remembers($0, node, beyond: copy.image) }
             guard rememberingPeers.count > 1 else { continue }

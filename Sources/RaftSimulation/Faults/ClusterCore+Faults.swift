@@ -94,7 +94,7 @@ extension ClusterCore {
             world.after(0) { [unowned self] in
                 guard !process.isDead else { return }
                 properties.recordFault(lasting: span)
-                shutDown(process.node, restartAfter: isCalm ? 0 : span)
+                shutDown(process.node, restartAfter: areFaultsOver ? 0 : span)
             }
         }
     }
@@ -137,7 +137,7 @@ extension ClusterCore {
 
     /// Makes the state machine fail or crash at its next command. Later an operator starts a corrected program.
     private func breakMachine(of node: SimulatedNode, isFatal: Bool, for span: UInt64) {
-        guard node.defect == nil, !isCalm else { return }
+        guard node.defect == nil, !areFaultsOver else { return }
         node.defect = MachineDefect(isFatal: isFatal)
         // A state machine halts only after several crashes.
         endFault(after: (isFatal ? 15_000_000_000 : 5_000_000_000) + span) { [unowned self] in
@@ -184,9 +184,9 @@ extension ClusterCore {
         let others = nodes.filter { $0 !== leader }
         for other in others { network.cut(other.index, leader.index) }
         let timeout = properties.engineOptions.electionTimeout.upperBound
-        world.after(timeout / 2) { [unowned self] in if !isCalm { isolate(leader) } }
+        world.after(timeout / 2) { [unowned self] in if !areFaultsOver { isolate(leader) } }
         world.after(2 * timeout) { [unowned self] in
-            for other in others where !isCalm { askForSnapshot(other, compacts: true) }
+            for other in others where !areFaultsOver { askForSnapshot(other, compacts: true) }
         }
         endNetworkFault(after: 5 * timeout / 2)
     }
@@ -195,8 +195,8 @@ extension ClusterCore {
         endFault(after: span) { [unowned self] in
             network.heal()
             // A fault may end after all faults were ended.
-            network.weather.loss = usualWeather.loss
-            network.weather.duplication = usualWeather.duplication
+            network.weather.loss = usualConditions.loss
+            network.weather.duplication = usualConditions.duplication
             reconnect()
         }
     }

@@ -19,8 +19,8 @@ extension ClusterCore {
         world.trace.record(world.now, .fault("phase 2, with the core \(core.map(\.id))"))
         phase = .liveness
         strandsNextLeader = false
-        usualWeather = SimulatedNetwork.Weather(keepsOrder: true)
-        network.weather = usualWeather
+        usualConditions = SimulatedNetwork.Weather(keepsOrder: true)
+        network.weather = usualConditions
         confusedNode?.staysUntil = .distantFuture
         for node in core { node.isInCore = true }
         for node in nodes {

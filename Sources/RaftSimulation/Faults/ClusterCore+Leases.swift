@@ -20,7 +20,7 @@ extension ClusterCore {
             // restart.
             cutBothWays(leader.index, chosen.index)
             world.after(random.next(in: 100_000_000...800_000_000)) { [unowned self] in
-                guard !isCalm else { return }
+                guard !areFaultsOver else { return }
                 isolate(leader)
                 for other in others where other !== chosen {
                     crash(other, restartAfter: random.next(in: 100_000...5_000_000))
@@ -31,7 +31,7 @@ extension ClusterCore {
             guard let process = leader.process, let driver = process.driver else { return }
             transfer(on: process, driver: driver, to: nil, givesUp: false)
             world.after(random.next(in: 0...3_000_000)) { [unowned self] in
-                guard !isCalm else { return }
+                guard !areFaultsOver else { return }
                 for other in others { network.cut(other.index, leader.index) }
                 endNetworkFault(after: fault.span)
             }

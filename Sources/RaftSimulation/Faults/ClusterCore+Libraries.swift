@@ -14,19 +14,21 @@ extension ClusterCore {
         change(.begin("Library \(next)"), on: leader) { [unowned self] in
             guard isCancelled else {
                 for (node, pause) in zip(nodes, pauses) {
-                    world.after(pause) { [unowned self] in if !isCalm { restart(node, with: next) } }
+                    world.after(pause) { [unowned self] in if !areFaultsOver { restart(node, with: next) } }
                 }
                 return
             }
             world.after(fault.span) { [unowned self] in change(.cancel, on: nodes.first(where: \.isLeader) ?? leader) }
         }
         // Not every call gets through, and a member that was behind may need the former library once more.
-        endFault(after: 2 * fault.span + 2_000_000_000) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
+        endFault(after: 2 * fault.span + 2_000_000_000) { [unowned self] in
+            if !areFaultsOver { restartWithRightLibraries() }
+        }
     }
 
     func startWithWrongLibrary(_ node: SimulatedNode, _ fault: PlannedFault) {
         restart(node, with: fault.salt % 2 == 0 ? 0 : fault.number + 1)
-        endFault(after: 2 * fault.span) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
+        endFault(after: 2 * fault.span) { [unowned self] in if !areFaultsOver { restartWithRightLibraries() } }
     }
 
     /// Corrects the libraries of the core now, and from time to time until the run ends.
@@ -41,7 +43,7 @@ extension ClusterCore {
         guard let latest = properties.library(after: properties.lastCommitted)?.latest else { return }
         let first = properties.libraries.firstIndex(admitting: latest)
         let membership = properties.committedConfiguration.membership
-        let nodes = nodes.filter { !isCalm || $0.isInCore }
+        let nodes = nodes.filter { !areFaultsOver || $0.isInCore }
         let hasSource = nodes.contains { node in
             membership.voters.contains(node.id)
                 && membership.members.contains { $0.member.id == node.id && properties.isIntact($0.member) }
@@ -67,7 +69,7 @@ extension ClusterCore {
     private func change(
         _ change: LibraryChange, on node: SimulatedNode, succeeded: @escaping @Sendable () -> Void = {}
     ) {
-        guard !isCalm, let process = node.process else { return }
+        guard !areFaultsOver, let process = node.process else { return }
         let proposal = CallbackProposal<Void>(payload: [], session: .library(change), isRemote: true) { result in
             if case .success = result, !process.isDead { succeeded() }
         }

@@ -12,7 +12,7 @@ extension ClusterCore {
             pause += random.next(in: 0...fault.span)
             let downtime = random.next(in: 1_000_000...500_000_000)
             world.after(pause) { [unowned self] in
-                guard !isCalm, node.build != build else { return }
+                guard !areFaultsOver, node.build != build else { return }
                 node.build = build
                 properties.recordFault(lasting: downtime)
                 shutDown(node, restartAfter: downtime)

@@ -7,7 +7,7 @@ extension ClusterCore {
     func strikeRepair(_ fault: PlannedFault, on node: SimulatedNode, leader: SimulatedNode) {
         switch fault.kind {
         case .rotUnnoticed:
-            guard mayRot(node) else { return }
+            guard mayCorruptLog(node) else { return }
             if fault.salt % 3 == 1, !options.isStored, node.disk.image.rotBody(at: fault.salt >> 8) {
                 node.corruption = .rot
             } else {
@@ -15,7 +15,7 @@ extension ClusterCore {
             }
             node.process?.rotsUnnoticed = true
         case .rotUnderRepair:
-            if mayRot(node) { rotAndCrash(node, fault) }
+            if mayCorruptLog(node) { rotAndCrash(node, fault) }
         default: strandLeaders(fault, leader)
         }
     }
@@ -50,7 +50,7 @@ extension ClusterCore {
     /// Sometimes causes another fault at the moment when a part of a corrupt log is back on disk.
     func repaired(_ process: SimulatedProcess) {
         let node = process.node
-        guard node.troubles > 0, !isCalm else { return }
+        guard node.troubles > 0, !areFaultsOver else { return }
         node.troubles -= 1
         switch node.random.index(below: 4) {
         case 0, 1:
@@ -62,7 +62,7 @@ extension ClusterCore {
         default:
             // The sender of the entries is partitioned, and the node that was away comes back.
             world.after(0) { [unowned self] in
-                guard !isCalm, let leader = nodes.first(where: \.isLeader), leader !== node else { return }
+                guard !areFaultsOver, let leader = nodes.first(where: \.isLeader), leader !== node else { return }
                 network.heal()
                 strand(leader)
                 reconnect()
@@ -93,7 +93,7 @@ extension ClusterCore {
         let second = random.next(in: 200_000_000...1_500_000_000)
         let rotsFirst = random.chance(400)
         world.after(first) { [unowned self] in
-            guard !isCalm else { return }
+            guard !areFaultsOver else { return }
             network.heal()
             strand(leader)
             reconnect()
@@ -101,11 +101,11 @@ extension ClusterCore {
             if let spared { for node in nodes where node !== spared { fill(node, for: second + 2 * fault.span) } }
         }
         world.after(first + second) { [unowned self] in
-            guard !isCalm else { return }
+            guard !areFaultsOver else { return }
             strandsNextLeader = false
             let next = nodes.first { $0 !== leader && $0.strandedFrom != nil }
             let rotten = rotsFirst ? leader : next ?? leader
-            if mayRot(rotten) { rotAndCrash(rotten, fault) }
+            if mayCorruptLog(rotten) { rotAndCrash(rotten, fault) }
             network.heal()
             if let next { isolate(next) }
             reconnect()
@@ -116,7 +116,7 @@ extension ClusterCore {
 
     /// Called before the new leader has told any node that it leads.
     func beganToLead(_ node: SimulatedNode) {
-        guard strandsNextLeader, !isCalm else { return }
+        guard strandsNextLeader, !areFaultsOver else { return }
         strandsNextLeader = false
         strand(node)
         // Its first entry is already in the log.

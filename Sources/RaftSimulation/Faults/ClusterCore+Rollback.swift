@@ -18,7 +18,7 @@ extension ClusterCore {
         let restarts = UInt64(random.pick([0, 1, 1, 2]))
         for restart in 0..<restarts {
             world.after(restart * Self.second / 4) { [unowned self] in
-                if !isCalm { crash(node, restartAfter: Self.second / 20) }
+                if !areFaultsOver { crash(node, restartAfter: Self.second / 20) }
             }
         }
         let stopsOthers = random.chance(500)
@@ -28,7 +28,7 @@ extension ClusterCore {
     }
 
     private func restoreWhenSafe(_ copy: SimulatedDisk.Copy, on node: SimulatedNode, stopsOthers: Bool, tries: Int) {
-        guard !isCalm, tries > 0 else { return }
+        guard !areFaultsOver, tries > 0 else { return }
         guard isSafe(toRestore: copy.image, on: node) else {
             world.after(Self.second / 100) { [unowned self] in
                 restoreWhenSafe(copy, on: node, stopsOthers: stopsOthers, tries: tries - 1)
@@ -123,13 +123,13 @@ extension ClusterCore {
         guard copies.allSatisfy({ $0.image.membership?.members == before.members }) else { return }
         for (position, node) in older.enumerated() {
             let start = UInt64(position) * Self.second / 10
-            world.after(start) { [unowned self] in if !isCalm { crash(node, restartAfter: Self.second / 100) } }
+            world.after(start) { [unowned self] in if !areFaultsOver { crash(node, restartAfter: Self.second / 100) } }
             world.after(start + Self.second / 4) { [unowned self] in
-                if !isCalm, let process = node.process { write(process) { _ in } }
+                if !areFaultsOver, let process = node.process { write(process) { _ in } }
             }
         }
         world.after(Self.second + fault.span / 4) { [unowned self] in
-            guard !isCalm, isIntact(before) else { return }
+            guard !areFaultsOver, isIntact(before) else { return }
             for node in nodes { crash(node, restartAfter: node.random.next(in: 1...Self.second / 2)) }
             let last = properties.committedTerms.last
             let isSafe = zip(older, copies).allSatisfy { node, copy in

@@ -29,7 +29,7 @@ extension ClusterCore {
 
     /// Proposes many large writes and one deletion at once, and checks which of them the node admits.
     private func sendBurst(to node: SimulatedNode) {
-        guard !isCalm, let process = node.process, process.hasBegun, node.disturbedAt < world.now,
+        guard !areFaultsOver, let process = node.process, process.hasBegun, node.disturbedAt < world.now,
             let before = limits(of: process)
         else { return }
         let burst = Burst()

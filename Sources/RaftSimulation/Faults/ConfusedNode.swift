@@ -29,16 +29,16 @@ final class ConfusedNode {
 
     init(_ core: ClusterCore) {
         self.core = core
-        waitForTurn()
+        scheduleNextVisit()
     }
 
     /// Schedules the next turn. Turns have fixed times and random numbers of their own, so leaving out a visit does
     /// not change the others.
-    private func waitForTurn() {
+    private func scheduleNextVisit() {
         let next = Instant(nanoseconds: (core.world.now.rawValue / Self.pause + 1) * Self.pause)
         core.world.at(next) { [unowned self] in
             if next < staysUntil { speak() }
-            waitForTurn()
+            scheduleNextVisit()
         }
     }
 

@@ -90,12 +90,12 @@ extension ClusterCore {
         }
         guard random.chance(200) else { return }
         world.after(random.next(in: 0...50_000_000)) { [unowned self] in
-            if !isCalm, let leader = nodes.first(where: \.isLeader) { crash(leader, restartAfter: fault.span) }
+            if !areFaultsOver, let leader = nodes.first(where: \.isLeader) { crash(leader, restartAfter: fault.span) }
         }
     }
 
     func maybeCrash(_ process: SimulatedProcess, duringTrialOf write: HeavyWrite) {
-        guard !isCalm, !process.isDead, process.machineRandom.chance(30) else { return }
+        guard !areFaultsOver, !process.isDead, process.machineRandom.chance(30) else { return }
         world.coverage.add(.crashInTrial)
         properties.heavyWrites.deaths[write.id, default: []].append((process.node, world.now))
         crash(process.node, restartAfter: process.machineRandom.next(in: 0...100_000_000))
@@ -103,7 +103,7 @@ extension ClusterCore {
 
     /// Proposes several heavy writes at once, and checks their outcomes.
     private func sendHeavyWrites(to node: SimulatedNode) {
-        guard !isCalm, let process = node.process, process.hasBegun else { return }
+        guard !areFaultsOver, let process = node.process, process.hasBegun else { return }
         for _ in 0..<3 {
             properties.heavyWrites.lastID += 1
             let write = HeavyWrite(id: properties.heavyWrites.lastID)
@@ -149,7 +149,7 @@ extension SafetyProperties {
         else { return }
         heavyWrites.enlarged[engine.term, default: []].append(index)
         for (slot, peer) in engine.progress.enumerated() where peer.member != engine.member {
-            guard engine.membership.isVoter(peer.member), engine.isInTouch(slot), !peer.isDiskFull,
+            guard engine.membership.isVoter(peer.member), engine.isResponsive(slot), !peer.isDiskFull,
                 !peer.isHalted
             else { continue }
             let count = heavyWrites.enlarged[engine.term, default: []].count { $0 > peer.space.index }

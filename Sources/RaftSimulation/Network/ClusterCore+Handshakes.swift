@@ -52,7 +52,7 @@ extension ClusterCore {
     }
 
     /// Returns the peers that would reject a node at its next start.
-    func peersRemembering(_ node: SimulatedNode) -> [SimulatedNode] {
+    func peersThatWouldReject(_ node: SimulatedNode) -> [SimulatedNode] {
         nodes.filter { $0 !== node && remembers($0, node, beyond: node.disk.image) }
     }
 

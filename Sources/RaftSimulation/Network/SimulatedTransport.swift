@@ -15,7 +15,7 @@ final class SimulatedTransport: Transport, @unchecked Sendable {
     func updateIdentity(_ identity: NodeIdentity) {
         guard process.passesBoundary() else { return }
         process.identity = identity
-        process.properties?.showedIdentity(identity, of: process.node)
+        process.properties?.recordShownIdentity(identity, of: process.node)
         process.cluster.connect(process.node)
     }
 

@@ -135,7 +135,7 @@ extension ClusterCore {
     /// Returns answers that are incomplete, and may include another cluster of the same name or a duplicate id, until
     /// the faults are over.
     func probeUnreliably(from process: SimulatedProcess, _ random: inout SeededRandom) -> [DiscoveredNode] {
-        guard !isCalm else { return probe(nodes, from: process) }
+        guard !areFaultsOver else { return probe(nodes, from: process) }
         var answers = probe(nodes.filter { _ in random.chance(800) }, from: process)
         if !answers.isEmpty, random.chance(150) {
             var stranger = random.pick(answers)

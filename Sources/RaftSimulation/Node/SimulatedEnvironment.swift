@@ -30,7 +30,7 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
     /// Jobs that are scheduled and have not begun. On a storage's queue, these are the writes in progress.
     private(set) var waiting: [any Job] = []
     /// Whether a job has started and not completed. On a storage's queue, no waiting job can then have begun.
-    private(set) var isAtWork = false
+    private(set) var isRunningJob = false
 
     init(process: SimulatedProcess, purpose: QueuePurpose?) {
         self.process = process
@@ -89,9 +89,9 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
                 return
             }
             serialQueue.waiting.removeAll { $0 === job }
-            serialQueue.isAtWork = true
+            serialQueue.isRunningJob = true
             job.run()
-            serialQueue.isAtWork = false
+            serialQueue.isRunningJob = false
         }
     }
 }

@@ -95,11 +95,11 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
     /// Checks the free space. There is a reserve for writes without entries, and for entries that include a no-op or
     /// a configuration (rule D4).
     private func checkDiskSpace(for batches: [StorageBatch]) throws {
-        func isVital(_ entries: EntryBatch) -> Bool {
+        func mayUseLogReserve(_ entries: EntryBatch) -> Bool {
             (0..<entries.count).contains { entries.kind(at: $0) == .noOp || entries.kind(at: $0) == .configuration }
         }
         guard disk.isFull, batches.contains(where: { !$0.entries.isEmpty }),
-            !batches.contains(where: { isVital($0.entries) })
+            !batches.contains(where: { mayUseLogReserve($0.entries) })
         else { return }
         process.node.wholes?.rejected(disk.image)
         throw StorageError(.full, "no space left on device")
@@ -133,7 +133,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
             disk.image = before
             throw error
         }
-        noteWritten(batches)
+        recordWritten(batches)
     }
 
     private func write(_ batches: [StorageBatch]) throws {
@@ -145,10 +145,10 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
             process.properties?.willWrite(batch, on: process.node)
             try disk.image.write(batch, history: process.cluster.properties.committedTerms)
         }
-        noteWritten(batches)
+        recordWritten(batches)
     }
 
-    private func noteWritten(_ batches: [StorageBatch]) {
+    private func recordWritten(_ batches: [StorageBatch]) {
         process.node.submissions.removeFirst(min(batches.count, process.node.submissions.count))
         process.properties?.wrote(batches, on: process.node)
         if batches.contains(where: { !$0.repairs.isEmpty }) { process.cluster.repaired(process) }

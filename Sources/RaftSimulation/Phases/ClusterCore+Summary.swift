@@ -85,7 +85,7 @@ extension ClusterCore {
 
     /// Returns a description of unfinished work: a counter that is not back at zero, or a queue that is not empty.
     /// Nil if there is none (rules P4, D6, R3).
-    func restlessness(of sound: [SimulatedNode]) -> String? {
+    func pendingWork(of sound: [SimulatedNode]) -> String? {
         for node in sound {
             guard let driver = node.process?.driver else { return "node \(node.id) is down" }
             let engine = driver.engine

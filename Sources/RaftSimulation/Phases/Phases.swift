@@ -49,7 +49,7 @@ final class Phases {
     /// The voters that were crashed, because the status had promised that the cluster can lose them.
     private var victims: [SimulatedNode] = []
     /// Those of the others that had a fault which they had not run into yet.
-    private var unawareSurvivors: [SimulatedNode] = []
+    private var survivorsWithLatentFaults: [SimulatedNode] = []
     /// Whether the core was a quorum of all configurations at the start of phase 2.
     private var hadCoreQuorum = false
     /// The last time at which a member did not claim that the cluster is healthy.
@@ -197,7 +197,7 @@ final class Phases {
             node.isInCore = false
             core.crash(node)
         }
-        unawareSurvivors = nodes.filter { $0.isUp && membership.isVoter($0.id) && hasLatentFault($0) }
+        survivorsWithLatentFaults = nodes.filter { $0.isUp && membership.isVoter($0.id) && hasLatentFault($0) }
     }
 
     // MARK: Phase 3
@@ -283,7 +283,7 @@ final class Phases {
         guard world.now - lastUnhealthy >= (core.options.has(.claims) ? 2 * healthDeadline : 3_000_000_000) else {
             return ("H3", "not all members keep claiming that the cluster is healthy")
         }
-        return core.restlessness(of: members).map { ("P4", $0) }
+        return core.pendingWork(of: members).map { ("P4", $0) }
     }
 
     /// Returns the exception that excuses a missed deadline; nil if there is none.
@@ -293,7 +293,7 @@ final class Phases {
         let membership = configurations[0]
         if core.allowsAnyLoss, !properties.isQuorum(of: membership, properties.isIntact) { return .lostQuorum }
         guard core.phase == .liveness else { return nil }
-        if !unawareSurvivors.isEmpty { return .latentFault }
+        if !survivorsWithLatentFaults.isEmpty { return .latentFault }
         let isChangeEarly = nodes.allSatisfy { $0.configuredAt < start + healthDeadline }
         if victims.isEmpty, hadCoreQuorum, !hasCoreQuorum, isChangeEarly { return .lateChange }
         // The others excuse only that the cluster is not writable. Calls must succeed all the same.

@@ -7,7 +7,7 @@ struct SimulatedOperator {
     private static let interval: UInt64 = 2_000_000_000
 
     private unowned let core: ClusterCore
-    private var nextLook = Instant.origin
+    private var nextCheckTime = Instant.origin
     /// The number of comparisons that have left the present problem as it was.
     private var comparisons = 0
     /// The node whose state is being kept, and whether it has compacted its log for that.
@@ -17,13 +17,13 @@ struct SimulatedOperator {
 
     /// Looks at the status if it is time, and takes the next step.
     mutating func followStatus(of leader: SimulatedNode?) {
-        guard core.world.now >= nextLook || keeping != nil else { return }
-        nextLook = core.world.now + Self.interval
+        guard core.world.now >= nextCheckTime || keeping != nil else { return }
+        nextCheckTime = core.world.now + Self.interval
         for node in core.nodes {
             if node.process?.space.isLowOnSpace == true {
                 node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes)
             }
-            if node.corruption == .rolledBackWithMark, !node.isUp, core.peersRemembering(node).count < 2 {
+            if node.corruption == .rolledBackWithMark, !node.isUp, core.peersThatWouldReject(node).count < 2 {
                 // Too few peers could detect its rollback, so it must not start with that data (rule M10).
                 core.replaceHost(of: node)
             }

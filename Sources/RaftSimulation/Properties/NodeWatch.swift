@@ -116,7 +116,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
 
     func applied(at index: LogIndex, _ output: () -> [UInt8]?) {
         guard !process.isDead, process.cluster.properties.sessionFate(at: index) != nil else { return }
-        process.cluster.properties.noteOutput(output(), at: index, of: process.node.id)
+        process.cluster.properties.recordOutput(output(), at: index, of: process.node.id)
     }
 
     func hasTimer(_ bytes: [UInt8]) {

@@ -60,7 +60,7 @@ extension SafetyProperties {
     }
 
     /// Checks that a node with no data that is called to form the cluster forms no other one (rule M9).
-    func calledToForm(_ node: SimulatedNode, _ result: Result<ClusterID, RaftError>) {
+    func checkBootstrapResult(_ node: SimulatedNode, _ result: Result<ClusterID, RaftError>) {
         switch result {
         case .success(let cluster) where clusters != [cluster]:
             fail("M9", "node \(node.id), which lost its data, forms or joins the wrong cluster \(cluster)")

@@ -14,7 +14,7 @@ extension SafetyProperties {
     }
 
     private func checkEntries(_ entries: EntryBatch, _ last: inout Term?, on node: SimulatedNode) {
-        noteConfigurations(in: entries)
+        recordConfigurations(in: entries)
         var previous = last ?? node.disk.image.term(at: entries.firstIndex.previous)
         defer { last = previous }
         for position in 0..<entries.count {
@@ -119,7 +119,7 @@ extension SafetyProperties {
         }
     }
 
-    func showedIdentity(_ identity: NodeIdentity, of node: SimulatedNode) {
+    func recordShownIdentity(_ identity: NodeIdentity, of node: SimulatedNode) {
         guard let hard = node.disk.image.hardState, hard.cluster == identity.cluster, hard.member == identity.member
         else {
             fail("M9", "\(node.id) uses a cluster identity that is not durable")

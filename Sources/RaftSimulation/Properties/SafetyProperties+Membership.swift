@@ -11,7 +11,7 @@ extension SafetyProperties {
     }
 
     /// Records the configurations in a batch of entries.
-    func noteConfigurations(in batch: EntryBatch) {
+    func recordConfigurations(in batch: EntryBatch) {
         for position in 0..<batch.count where batch.kind(at: position) == .configuration {
             let payload = batch.withPayload(at: position) { try? MembershipCodec.decode($0) }
             guard let payload else { continue }
@@ -86,7 +86,7 @@ extension SafetyProperties {
         if engine.effective.id != seen.configuration, engine.effective.id != .zero,
             let entry = engine.log.cachedEntries(from: engine.effective.id.index, maxCount: 1)
         {
-            noteConfigurations(in: entry)
+            recordConfigurations(in: entry)
         }
         let expected = configuration(in: engine.log.terms, through: engine.log.last.index)
         // A node that has lost its snapshot knows its peers from an earlier configuration.
@@ -136,7 +136,7 @@ extension SafetyProperties {
     }
 
     /// Checks that the leader that appended a configuration still sends to removed members when it is committed.
-    func checkFarewell(_ engine: RaftEngine, since seen: Observation) {
+    func checkRemovalNotice(_ engine: RaftEngine, since seen: Observation) {
         guard engine.role == .leader, engine.commitIndex != seen.commitIndex else { return }
         let now = configuration(in: engine.log.terms, through: engine.commitIndex)
         let before = configuration(in: engine.log.terms, through: seen.commitIndex)

@@ -14,7 +14,7 @@ extension SafetyProperties {
         countReadIndex(engine, after: input)
         checkAcknowledgement(engine, after: input, on: node)
         if engine.role == .leader, engine.logClock.stampsAll, engine.log.last.index > seen.last.index {
-            times.noteAppended(by: engine, after: seen.last.index, at: world.now)
+            times.recordAppendedEntries(by: engine, after: seen.last.index, at: world.now)
         }
         if engine.commitIndex < seen.commitIndex {
             fail("C2", "the commit index of \(node.id) fell from \(seen.commitIndex) to \(engine.commitIndex)")
@@ -25,7 +25,7 @@ extension SafetyProperties {
         checkPriority(engine, since: seen, on: node)
         checkSilentLeader(engine, after: input, on: node)
         if seen.role == .leader, engine.role != .leader { checkStepDown(engine, since: seen, on: node) }
-        checkFarewell(engine, since: seen)
+        checkRemovalNotice(engine, since: seen)
         checkLeaving(engine, since: seen, on: node)
         checkRemoval(engine, since: seen, on: node)
         checkFullDisk(engine, after: input, since: seen, on: node)
@@ -118,7 +118,7 @@ extension SafetyProperties {
                 "\(node.id) leads term \(engine.term) with the votes of \(voters), which are not a quorum of "
                     + "\(membership.voters)" + (membership.outgoingVoters.map { " and \($0)" } ?? ""))
         }
-        noteLeader(leadership, term: engine.term)
+        recordLeadership(leadership, term: engine.term)
         node.leadingSince = world.now
         // Delayed votes may elect a leader of a term before that of entries committed in the meantime.
         let last = lastCommitted(before: engine.term)
@@ -227,7 +227,7 @@ extension SafetyProperties {
                 return
             }
             guard let entry = nodes.lazy.compactMap({ $0.disk.entry(at: index, term) }).first else { return }
-            noteCommitted(entry, in: engine.term)
+            recordCommittedEntry(entry, in: engine.term)
             index = index.next
         }
     }

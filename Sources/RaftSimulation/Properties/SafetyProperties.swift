@@ -82,12 +82,12 @@ final class SafetyProperties {
     var lastCommitted: LogIndex { LogIndex(UInt64(committed.count)) }
 
     func assumeCommitted(_ entry: EntryBatch) {
-        noteConfigurations(in: entry)
-        noteCommitted(entry, in: entry.term(at: 0))
+        recordConfigurations(in: entry)
+        recordCommittedEntry(entry, in: entry.term(at: 0))
         known[entry.id(at: 0)] = Known(entry: entry, previousTerm: .zero)
     }
 
-    func noteCommitted(_ entry: EntryBatch, in term: Term) {
+    func recordCommittedEntry(_ entry: EntryBatch, in term: Term) {
         committed.append(entry)
         checkMinimum(before: entry)
         if let step = libraries.record(entry) { world.coverage.add(step) }
@@ -126,7 +126,7 @@ final class SafetyProperties {
         index > .zero && index <= lastCommitted ? committed[Int(index.rawValue) - 1] : nil
     }
 
-    func noteLeader(_ leadership: Leadership, term: Term) {
+    func recordLeadership(_ leadership: Leadership, term: Term) {
         leaders[term] = leadership
         leaderChanges += 1
         highestLedTerm = max(highestLedTerm, term)

@@ -160,7 +160,7 @@ extension SafetyProperties {
     }
 
     /// Checks that the output of a session command is the same on every node.
-    func noteOutput(_ bytes: [UInt8]?, at index: LogIndex, of node: NodeID) {
+    func recordOutput(_ bytes: [UInt8]?, at index: LogIndex, of node: NodeID) {
         guard let bytes, !options.hasDivergence else { return }
         if let known = outputs[index], known != bytes {
             fail("W4", "node \(node) and another node have different outputs of entry \(index)")

@@ -16,7 +16,7 @@ struct TimeOracle {
         if span <= options.electionTimeout.upperBound { jumps += span }
     }
 
-    mutating func noteAppended(by leader: RaftEngine, after last: LogIndex, at now: Instant) {
+    mutating func recordAppendedEntries(by leader: RaftEngine, after last: LogIndex, at now: Instant) {
         for index in last.rawValue..<leader.log.last.index.rawValue {
             let id = LogID(term: leader.term, index: LogIndex(index + 1))
             if leader.log.hasOnlyPulses(after: id.index.previous, through: id.index) {

@@ -89,7 +89,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
             pause += clients[client].random.next(in: rest)
         }
         // Phase 2 needs a steady load, but looks for no races.
-        if core.isCalm { pause += 50_000_000 }
+        if core.areFaultsOver { pause += 50_000_000 }
         core.world.after(pause) { [unowned self] in call(client) }
     }
 

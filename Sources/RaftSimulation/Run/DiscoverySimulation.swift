@@ -62,7 +62,7 @@ package final class DiscoverySimulation {
     package func run() throws(SimulationFailure) -> SimulationReport {
         do {
             try form()
-            try makeMistakes()
+            try injectOperatorErrors()
             try rejoinBesideOldVolume()
             try scale()
             try replaceHosts()
@@ -112,7 +112,7 @@ package final class DiscoverySimulation {
 
     /// Bootstraps an empty node that the leader has not found yet, and has the other cluster add it: first while
     /// both clusters work, and then while only the other one does.
-    private func makeMistakes() throws {
+    private func injectOperatorErrors() throws {
         let node = hosts[3]
         unlisted = node
         core.start(node)

@@ -51,7 +51,7 @@ package final class DivergenceSimulation: AuditSimulation {
         let leads = [.leaderRepaired, .keptByOperator].contains(outcome)
         let victim = random.pick(members.filter { ($0 === cluster.leader) == leads })
         try diverge(victim)
-        guard outcome != .keptByOperator else { return try spreadAndKeep(from: victim) }
+        guard outcome != .keptByOperator else { return try spreadDivergedState(from: victim) }
         try compare(otherwise: "no quarantine begins") { audit.isQuarantined(victim.id) }
         switch outcome {
         case .repairedAfterWipe:
@@ -103,7 +103,7 @@ package final class DivergenceSimulation: AuditSimulation {
     }
 
     /// Has a diverged leader send its state to a follower, so that the right state is in the minority.
-    private func spreadAndKeep(from victim: SimulatedNode) throws {
+    private func spreadDivergedState(from victim: SimulatedNode) throws {
         let copy = try leaveBehind(otherThan: victim)
         core.start(copy)
         // The copy takes snapshots of its own and restarts, and must still know where its state comes from.

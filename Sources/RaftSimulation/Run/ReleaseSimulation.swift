@@ -55,7 +55,7 @@ package final class ReleaseSimulation: AuditSimulation {
     /// Runs the simulation.
     package func run() throws(SimulationFailure) -> SimulationReport {
         try run(outcome.rawValue) {
-            watchInnocentMembers()
+            monitorUnaffectedMembers()
             try wait(otherwise: "no release is established") { audit.establishedRelease != nil }
             try isCorrect ? playCorrectRelease() : playCarelessRelease()
         }
@@ -206,9 +206,9 @@ package final class ReleaseSimulation: AuditSimulation {
     // MARK: Checks
 
     /// Checks again and again that no member without a careless release halts, is suspected, or gets the flaw.
-    private func watchInnocentMembers() {
-        guard !core.isCalm else { return }
-        core.world.after(Self.second / 5) { [unowned self] in watchInnocentMembers() }
+    private func monitorUnaffectedMembers() {
+        guard !core.areFaultsOver else { return }
+        core.world.after(Self.second / 5) { [unowned self] in monitorUnaffectedMembers() }
         for node in isCorrect ? members : oldMembers {
             guard let raft = cluster.raft(node) else { continue }
             if let halt = raft.driver.engine.halt, !halt.isTemporary, !hasKeptState || halt.cause != .divergence {

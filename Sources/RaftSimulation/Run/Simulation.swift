@@ -78,14 +78,14 @@ public final class Simulation<Work: Workload> {
     private func runSafety() throws(Violation) {
         for fault in plan.faults {
             core.world.after(fault.at) { [unowned self] in
-                guard !core.isCalm else { return }
+                guard !core.areFaultsOver else { return }
                 faultsDone += 1
                 core.strike(fault)
             }
         }
         formWhenPristine()
         keepCopies()
-        if plan.cluster.autopilot == nil { askTheEmptied() }
+        if plan.cluster.autopilot == nil { bootstrapWipedNode() }
         clients.start()
         if let end = plan.end {
             try core.world.run(for: end)
@@ -111,7 +111,7 @@ public final class Simulation<Work: Workload> {
                 if raft.driver.engine.membership.isEmpty || raft.driver.engine.log.flushed == .zero {
                     isDone = false
                 }
-                if random.chance(core.isCalm ? 1000 : 500) { raft.bootstrap(members) { _ in } }
+                if random.chance(core.areFaultsOver ? 1000 : 500) { raft.bootstrap(members) { _ in } }
             }
             if !isDone { formWhenPristine() }
         }
@@ -121,20 +121,22 @@ public final class Simulation<Work: Workload> {
     private func keepCopies() {
         core.world.after(5 * second) { [unowned self] in
             for node in core.nodes where node.corruption == nil { node.keepCopy() }
-            if !core.isCalm { keepCopies() }
+            if !core.areFaultsOver { keepCopies() }
         }
     }
 
     /// Asks a node with an empty disk to form the cluster, as an operator might who takes it for a new one. It must
     /// form no other one (rules M9, M10).
-    private func askTheEmptied() {
+    private func bootstrapWipedNode() {
         core.world.after(second / 4) { [unowned self] in
             let named = core.nodes.prefix(plan.cluster.nodes)
             let members = Dictionary(uniqueKeysWithValues: named.map { ($0.id, ["memory:\($0.id)"]) })
             for node in core.nodes where node.disk.hasLostData && node.disk.image.hardState?.cluster == nil {
-                cluster.raft(node)?.bootstrap(members) { [unowned core] in core.properties.calledToForm(node, $0) }
+                cluster.raft(node)?.bootstrap(members) { [unowned core] in
+                    core.properties.checkBootstrapResult(node, $0)
+                }
             }
-            if !core.isCalm { askTheEmptied() }
+            if !core.areFaultsOver { bootstrapWipedNode() }
         }
     }
 

@@ -136,7 +136,8 @@ public final class SimulatedActor<Machine: StateMachine> {
 
     /// Returns the time for a request or a reply to travel, in nanoseconds.
     func delay() -> UInt64 {
-        random.next(in: !world.core.isCalm && random.chance(20) ? 0...2_000_000_000 : world.core.options.networkDelay)
+        random.next(
+            in: !world.core.areFaultsOver && random.chance(20) ? 0...2_000_000_000 : world.core.options.networkDelay)
     }
 
     /// Calls `body` after `span` nanoseconds of true time, or as soon afterwards as the actor is not frozen.

@@ -58,7 +58,9 @@ public final class SimulatedStream<Machine: StateMachine> {
         guard receive != nil else { return }
         if let process = connection?.process {
             // Without faults no connection breaks by chance, for that would hide a stream that its node has forgotten.
-            if process.isDead || (core.isCalm ? !serves(process.node) : actor.random.chance(30)) { connection = nil }
+            if process.isDead || (core.areFaultsOver ? !serves(process.node) : actor.random.chance(30)) {
+                connection = nil
+            }
         }
         if connection == nil { connect() }
         actor.deliver(after: actor.random.next(in: 50_000_000...250_000_000)) { [self] in keepConnected() }
@@ -71,7 +73,7 @@ public final class SimulatedStream<Machine: StateMachine> {
     }
 
     private func connect() {
-        let nodes = core.nodes.filter { $0.isUp && (!core.isCalm || serves($0)) }
+        let nodes = core.nodes.filter { $0.isUp && (!core.areFaultsOver || serves($0)) }
         guard !nodes.isEmpty else { return }
         let node = actor.random.pick(nodes)
         guard let process = node.process, let raft = actor.world.cluster?.raft(node) else { return }

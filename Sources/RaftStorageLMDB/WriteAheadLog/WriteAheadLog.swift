@@ -215,6 +215,6 @@ final class WriteAheadLog: @unchecked Sendable {
 
     /// Throws if the file is no longer the one at its path.
     func check(in directory: DataDirectory) throws(StorageError) {
-        try directory.checkThatInPlace(file.path, openAs: file.number)
+        try directory.checkNotReplaced(file.path, openAs: file.number)
     }
 }

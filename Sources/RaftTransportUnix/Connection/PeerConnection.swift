@@ -121,7 +121,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         // When a write fails, NIO reads what is left in the middle of that write, and closes. So a write below may lead
         // back here while the decoder is at work.
-        if isDeaf || isDecoding { return }
+        if ignoresInput || isDecoding { return }
         let bytes = unwrapInboundIn(data)
         peers.counters.countReceived(bytes: bytes.readableBytes)
         decoder.append(bytes)
@@ -130,7 +130,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         var hasFinishedFrame = false
         do {
             while try decoder.next({ try received($0, $1) }) != nil {
-                if isDeaf { return }
+                if ignoresInput { return }
                 hasFinishedFrame = true
                 // After the handshake, frames may be larger.
                 if phase == .open { decoder.maximumLength = FrameLayout.maximumLength }
@@ -147,7 +147,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     func abortFrame(_ reason: String) { fail(reason) }
 
     /// Whether incoming bytes are ignored.
-    private var isDeaf: Bool { phase == .closed || isRetired }
+    private var ignoresInput: Bool { phase == .closed || isRetired }
 
     func channelReadComplete(context: ChannelHandlerContext) {
         if isDecoding { return }
@@ -305,7 +305,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         isShared = peers.sharesCluster(with: remote)
         if !isOutgoing { sendHello(id) }
         // Writing the hello may have shown that the other end is gone.
-        if isDeaf { return }
+        if ignoresInput { return }
         phase = .open
         hello = remote
         provenID = id
@@ -318,7 +318,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             return reject(HandshakeRejection(.noRelay, "this node does not accept relayed requests"), isReported: false)
         }
         sendHello(remote.identity.member.id)
-        guard !isDeaf, let context else { return }
+        guard !ignoresInput, let context else { return }
         try server(context.channel, remote.identity, address)
         ended()
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)

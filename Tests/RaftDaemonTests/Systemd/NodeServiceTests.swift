@@ -163,7 +163,7 @@ struct NodeServiceTests {
             let manager = try FakeServiceManager(in: directory)
             try await withNode(directory, manager) { node in
                 try await manager.wait(for: "STATUS=ready: node 1 leads")
-                for _ in 1...5 { node.reporter.lookAtStatus() }
+                for _ in 1...5 { node.reporter.reportStatusIfChanged() }
                 #expect(manager.messages.filter { $0.hasPrefix("STATUS=ready") }.count == 1)
             }
         }
@@ -213,14 +213,14 @@ struct NodeServiceTests {
                 #expect(outcome.rejection?.contains("clients.drain") == true)
                 #expect(sink.events(of: .settingsRejected).count == 1)
                 try await until {
-                    node.reporter.lookAtStatus()
+                    node.reporter.reportStatusIfChanged()
                     return manager.messages.contains { $0.contains("settings not reloaded: ") }
                 }
                 #expect(manager.messages.contains("READY=1"))
                 _ = try await node.raft.propose([1])
                 #expect(node.reload { try configuration(directory) }.description.hasSuffix("nothing has changed"))
                 try await until {
-                    node.reporter.lookAtStatus()
+                    node.reporter.reportStatusIfChanged()
                     return manager.messages.last { $0.hasPrefix("STATUS=") }?.contains("not reloaded") == false
                 }
             }

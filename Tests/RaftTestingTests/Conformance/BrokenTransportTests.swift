@@ -8,8 +8,8 @@ import Testing
 struct BrokenTransportTests {
     /// Each mistake, and the property that it breaks.
     static let table: [(TransportFault, ConformanceProperty)] = [
-        (.connectedNotTold, .connectedTold),
-        (.addressesNotTold, .connectedTold),
+        (.connectedNotTold, .connectReported),
+        (.addressesNotTold, .connectReported),
         (.repliesChanged, .intact),
         (.extensionOfBatchLost, .intact),
         (.urgentReordered, .inOrder),
@@ -17,7 +17,7 @@ struct BrokenTransportTests {
         (.oneDirectionOnly, .bothDirections),
         (.largeDropped, .largeMessages),
         (.firstPeerFlushedOnly, .flush),
-        (.noWayBack, .wayBack),
+        (.noWayBack, .replyPath),
         (.addresseeNotChecked, .addressee),
         (.senderNotChecked, .sender),
         (.clusterNameNotChecked, .clusterName),
@@ -25,7 +25,7 @@ struct BrokenTransportTests {
         (.everythingBeforeFormation, .formationOnly),
         (.runNotReported, .rejectedHandshakes),
         (.rejectionsIgnored, .rejectedHandshakes),
-        (.disconnectedNotTold, .disconnectedTold),
+        (.disconnectedNotTold, .disconnectReported),
         (.namesNeverFoundAgain, .reconnects),
         (.keepsForOfflinePeers, .offlinePeers),
         (.peersNeverRemoved, .updatePeers),

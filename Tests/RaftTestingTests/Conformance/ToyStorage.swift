@@ -155,10 +155,10 @@ final class ToyStorage: CompleteStorage {
     private func ensureSpace(for batches: [StorageBatch], _ state: State) throws -> StorageError? {
         guard reserve > 0, let files = state.files else { return nil }
         let bringsEntries = batches.contains { !$0.entries.isEmpty }
-        let isVital = batches.contains { batch in
+        let mayUseLogReserve = batches.contains { batch in
             (0..<batch.entries.count).contains { batch.entries.kind(at: $0) != .command }
         }
-        let more = bringsEntries ? isVital ? reserve / 2 : reserve : 0
+        let more = bringsEntries ? mayUseLogReserve ? reserve / 2 : reserve : 0
         do {
             try files.log.extend(to: state.logSize + ToyCodec.encode(batches).count + more)
             try files.commits.extend(to: (state.commits + 1) * ToyRecord.sector + more)

@@ -44,7 +44,7 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
     func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value {
         let loan = try borrow()
         let result = Result { try loan.file.recordingCorruption { try loan.connection.read(body) } }
-        let wasInterrupted = giveBack(loan)
+        let wasInterrupted = checkIn(loan)
         if wasInterrupted, case .failure = result {
             throw StorageError(
                 .locked,
@@ -56,7 +56,7 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
     /// Returns the current file of the database, or throws if it is not open.
     func openFile() throws -> FileIntegrity { try withState { try $0.openFile() } }
 
-    /// Returns a connection for the caller's use until ``giveBack(_:)``.
+    /// Returns a connection for the caller's use until ``checkIn(_:)``.
     func borrow() throws -> Loan {
         try withState { state in
             let file = try state.openFile()
@@ -68,7 +68,7 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
 
     /// Takes back a connection, and returns whether it was interrupted to shorten the write-ahead log.
     @discardableResult
-    func giveBack(_ loan: Loan) -> Bool {
+    func checkIn(_ loan: Loan) -> Bool {
         let (connection, file) = loan
         let (isKept, wasInterrupted) = withState { state in
             state.busy[ObjectIdentifier(connection)] = nil

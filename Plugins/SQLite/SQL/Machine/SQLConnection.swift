@@ -964,7 +964,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     }
 
     /// Runs the queries of a future command, and throws if they fail or exceed the steps of its budget.
-    func tryOut(_ queries: [SQLStatement]) throws { _ = try run(queries, in: .budget(limits.budget)) }
+    func runTrial(_ queries: [SQLStatement]) throws { _ = try run(queries, in: .budget(limits.budget)) }
 
     func withRulesOfQueries<Value>(_ body: () throws -> Value) rethrows -> Value {
         let former = rules

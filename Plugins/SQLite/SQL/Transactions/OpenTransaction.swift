@@ -199,14 +199,14 @@ actor OpenTransaction {
             }
             phase = .reading(Snapshot(loan: loan, base: base))
         } catch {
-            giveBack(loan)
+            checkIn(loan)
             throw error
         }
     }
 
-    private func giveBack(_ loan: ReadConnections<SQLConnection>.Loan) {
+    private func checkIn(_ loan: ReadConnections<SQLConnection>.Loan) {
         _ = try? loan.connection.raw.run("ROLLBACK")
-        machine.database.readers.giveBack(loan)
+        machine.database.readers.checkIn(loan)
     }
 
     private func record(
@@ -242,7 +242,7 @@ actor OpenTransaction {
         if case .writing(let lock) = phase { return lock }
         let snapshot: Snapshot? = if case .reading(let snapshot) = phase { snapshot } else { nil }
         if let snapshot {
-            giveBack(snapshot.loan)
+            checkIn(snapshot.loan)
             phase = .new
         }
         machine.transactions.releaseSlot(of: self)
@@ -358,7 +358,7 @@ actor OpenTransaction {
 
     private func release() {
         switch phase {
-        case .reading(let snapshot): giveBack(snapshot.loan)
+        case .reading(let snapshot): checkIn(snapshot.loan)
         case .writing(let lock):
             machine.draft.discard()
             lock.release()

@@ -122,7 +122,7 @@ public actor ReplicatedConnection {
             // In a command, every member would repeat a slow query, and halt at one that runs out of memory.
             let queries = body.filter { !StatementOutline.changesRows($0.sql) }
             if !queries.isEmpty {
-                do { try await node.read(.stale) { try $0.connection.tryOut(queries) } } catch { return nil }
+                do { try await node.read(.stale) { try $0.connection.runTrial(queries) } } catch { return nil }
             }
             let before = state
             let results: [SQLResult]

@@ -236,13 +236,13 @@ extension RaftEngine {
         let isUpToDate = isUpToDate(request.last)
         if request.isPreVote {
             // A pre-vote has no side effects, so a node that cannot win disturbs nobody by asking (rule V6).
-            let isGranted = request.term > term && isUpToDate && !isLoyal() && !isBound(by: request)
+            let isGranted = request.term > term && isUpToDate && !hasRecentLeader() && !isBound(by: request)
             reply(to: request, from: candidate, isGranted: isGranted && eligibility.grantsPreVotes)
             return
         }
         // A node that hears from its leader denies the vote and keeps its term, vote and timer (rule V9). It also keeps
         // its promise, which stays valid when the term changes (rules R4, R6).
-        if request.term > term && isLoyal() && !isTransferred(request) || isBound(by: request) {
+        if request.term > term && hasRecentLeader() && !isTransferred(request) || isBound(by: request) {
             reply(to: request, from: candidate, isGranted: false)
             return
         }
@@ -288,7 +288,7 @@ extension RaftEngine {
 
     /// Whether this node heard from its leader, or as a leader from a quorum, within the minimum election timeout (rule
     /// V9).
-    private func isLoyal() -> Bool {
+    private func hasRecentLeader() -> Bool {
         if role == .leader { return hasLiveQuorum(within: options.electionTimeout.lowerBound) }
         guard leader != nil, let contact = times.lastLeaderContact else { return false }
         return now - contact < options.electionTimeout.lowerBound

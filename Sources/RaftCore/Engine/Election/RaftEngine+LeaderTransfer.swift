@@ -50,7 +50,7 @@ extension RaftEngine {
         if peers[slot].fitness.isLowOnSpace, !isLowOnSpace {
             return "node \(target) is low on space: it would transfer leadership again"
         }
-        return isInTouch(slot) ? nil : "node \(target) is not reachable: it cannot take over"
+        return isResponsive(slot) ? nil : "node \(target) is not reachable: it cannot take over"
     }
 
     /// Starts a leadership transfer because the committed configuration has this leader as a learner or not at all

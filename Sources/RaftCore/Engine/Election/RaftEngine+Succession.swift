@@ -27,7 +27,7 @@ struct Lag: Hashable, Sendable {
 extension RaftEngine {
     /// The slots of the voters that are in contact and could take over, best first. The lower slot wins among equals.
     var successors: [Int] {
-        let slots = membership.members.indices.filter { mayLead($0) && isInTouch($0) }
+        let slots = membership.members.indices.filter { mayLead($0) && isResponsive($0) }
         return slots.sorted { rank($1).lexicographicallyPrecedes(rank($0)) }
     }
 
@@ -39,7 +39,7 @@ extension RaftEngine {
         let own = ownSlot
         return !quorum.isSatisfied { slot in
             let fitness = slot == own ? condition.fitness : peers[slot].fitness
-            return fitness.runsOtherRelease && eligibility(of: slot).serves && (slot == own || isInTouch(slot))
+            return fitness.runsOtherRelease && eligibility(of: slot).serves && (slot == own || isResponsive(slot))
         }
     }
 

@@ -29,7 +29,7 @@ extension RaftEngine {
     /// each other for ever. It must also have all committed entries. This node leads until then, because elections
     /// would interrupt the snapshot that the successor may be receiving.
     mutating func transferIfUnableToServe() {
-        guard role == .leader, leaderTransfer == nil, let slot = reliefSuccessor, hasReported(slot),
+        guard role == .leader, leaderTransfer == nil, let slot = servingSuccessor, hasReported(slot),
             peers[slot].matchIndex >= commitIndex
         else { return }
         begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
@@ -38,15 +38,15 @@ extension RaftEngine {
     /// Whether this leader cannot serve clients, and expects to transfer leadership within an election timeout.
     var awaitsSuccessor: Bool {
         guard !eligibility.acceptsCommands else { return false }
-        return leaderTransfer != nil || reliefSuccessor.map { isUpToDate($0) || !hasReported($0) } ?? false
+        return leaderTransfer != nil || servingSuccessor.map { isUpToDate($0) || !hasReported($0) } ?? false
     }
 
     /// The slot of the voter that should take over because this leader cannot serve; nil if there is none.
-    private var reliefSuccessor: Int? {
+    private var servingSuccessor: Int? {
         guard eligibility.needsSuccessor else { return nil }
         let own = ownSlot
         let canOthersCommit = quorum.isSatisfied { slot in
-            slot != own && isInTouch(slot) && !peers[slot].isDiskFull
+            slot != own && isResponsive(slot) && !peers[slot].isDiskFull
         }
         return !eligibility.hasIntactState || canOthersCommit ? successors.first : nil
     }

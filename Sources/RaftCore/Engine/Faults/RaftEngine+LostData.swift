@@ -14,7 +14,7 @@ extension RaftEngine {
 
     /// Whether a rejection by `peer` counts even if its cluster cannot add this node again now (rule M10): `peer` is a
     /// member, and this node is not the only voter. Always true before the node has a configuration.
-    func mayBeToldOfAmnesia(by peer: NodeID) -> Bool {
+    func acceptsAmnesiaClaim(by peer: NodeID) -> Bool {
         if membership.isEmpty { return true }
         guard membership.slot(of: peer) != nil || committed.membership.slot(of: peer) != nil else { return false }
         return membership.isJoint || membership.voters != [member.id]
@@ -23,7 +23,7 @@ extension RaftEngine {
     /// Returns whether this leader hears from exactly this member, and it has acknowledged entries of this term.
     func trusts(_ peer: Member) -> Bool {
         guard role == .leader, let slot = peerSlot(of: peer) else { return false }
-        return isInTouch(slot) && peers[slot].matchIndex >= termStart
+        return isResponsive(slot) && peers[slot].matchIndex >= termStart
     }
 
     // MARK: Suspects (rule L3)

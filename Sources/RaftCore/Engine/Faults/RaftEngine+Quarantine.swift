@@ -71,7 +71,7 @@ extension RaftEngine {
         guard verdict.sources.contains(member.id), !audit.isUndecided else { return false }
         // A member stores no entries while it receives a snapshot, so members are repaired one after the other.
         let isAnotherServed = progress.indices.contains { other in
-            other != slot && peers[other].asksForSnapshot && isInTouch(other) && transferIndex(other) != nil
+            other != slot && peers[other].asksForSnapshot && isResponsive(other) && transferIndex(other) != nil
         }
         return transferIndex(slot) != nil || !isAnotherServed
     }

@@ -25,7 +25,7 @@ extension RaftEngine {
             }
             return false
         }
-        if leaps(envelope.message, from: envelope.from) { return false }
+        if hasImplausibleTerm(envelope.message, from: envelope.from) { return false }
         // A node without a cluster cannot vote or append entries (rule M9).
         return hard.cluster != nil && !mayHaveLostData || envelope.isFormation
     }
@@ -36,7 +36,7 @@ extension RaftEngine {
 
     /// Returns whether a message has a term that its sender cannot have reached. One wrong number could use up all
     /// terms.
-    private mutating func leaps(_ message: Message, from sender: Member) -> Bool {
+    private mutating func hasImplausibleTerm(_ message: Message, from sender: Member) -> Bool {
         guard let theirs = message.term, theirs > term, theirs.rawValue - term.rawValue >= Self.longestLeap else {
             return false
         }

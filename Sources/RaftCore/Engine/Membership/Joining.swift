@@ -39,7 +39,7 @@ package struct Formation: Hashable, Sendable {
 struct Joining: Hashable, Sendable {
     private(set) var formation: Formation?
     /// The instructions for restarting this node as a new one; nil unless the node lost its data (rule M10).
-    let wayToBeginAnew: String?
+    let rejoinAdvice: String?
     /// Whether a new identity of this node, or of its cluster, is not durable yet (rules M9, M11).
     private(set) var isIdentityUnannounced = false
     /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
@@ -49,7 +49,7 @@ struct Joining: Hashable, Sendable {
     /// The clusters that this node may join, at most one; nil without discovery, when any cluster may adopt it.
     private var joinable: [ClusterID]?
 
-    init(wayToBeginAnew: String?) { self.wayToBeginAnew = wayToBeginAnew }
+    init(rejoinAdvice: String?) { self.rejoinAdvice = rejoinAdvice }
 
     /// Lets this node join only the cluster that its discovery has found, or none.
     mutating func restrict(to cluster: ClusterID?) { joinable = cluster.map { [$0] } ?? [] }

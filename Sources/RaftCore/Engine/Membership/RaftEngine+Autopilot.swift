@@ -61,7 +61,7 @@ extension RaftEngine {
     func conflictWithAutopilot(of goal: Membership) -> String? {
         guard let autopilotVoters else { return nil }
         for (slot, record) in membership.members.enumerated()
-        where isManaged(slot) && (slot == ownSlot || isInTouch(slot)) {
+        where isManaged(slot) && (slot == ownSlot || isResponsive(slot)) {
             let id = record.member.id
             if goal.slot(of: id) == nil {
                 return "node \(id) still responds, so the autopilot would add it again: stop it first"

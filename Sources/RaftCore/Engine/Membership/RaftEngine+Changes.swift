@@ -261,7 +261,7 @@ extension RaftEngine {
     private func missingQuorum(of next: Membership) -> String? {
         guard next.isJoint, next.members.count <= progress.count else { return nil }
         func answers(_ slot: Int) -> Bool {
-            peers[slot].member == member || peers[slot].member == next.members[slot].member && isInTouch(slot)
+            peers[slot].member == member || peers[slot].member == next.members[slot].member && isResponsive(slot)
         }
         guard !Quorum(incoming: next.quorum.incoming).isSatisfied(by: answers) else { return nil }
         let silent = next.quorum.incoming.filter { !answers($0) }.map { "\(next.members[$0].member.id)" }
@@ -276,7 +276,7 @@ extension RaftEngine {
     private func awaitsFirstReplies(for next: Membership) -> Bool {
         guard next.isJoint, next.members.count <= progress.count else { return false }
         return !Quorum(incoming: next.quorum.incoming).isSatisfied { slot in
-            slot == ownSlot || isInTouch(slot) && (hasReported(slot) || peers[slot].matchIndex > .zero)
+            slot == ownSlot || isResponsive(slot) && (hasReported(slot) || peers[slot].matchIndex > .zero)
         }
     }
 

@@ -52,10 +52,10 @@ extension RaftEngine {
             // A program names the first members each time it starts, and the members may have changed since.
             return members.contains { $0.id == member.id } ? .formed(cluster) : .failed(alreadyFormed(cluster))
         }
-        if let cluster = hard.cluster, !isRestorePending, let wayToBeginAnew = joining.wayToBeginAnew {
+        if let cluster = hard.cluster, !isRestorePending, let rejoinAdvice = joining.rejoinAdvice {
             return .failed(
                 "this node lost the data that it had in cluster \(cluster), and waits for that cluster to add it "
-                    + "again; \(wayToBeginAnew)"
+                    + "again; \(rejoinAdvice)"
             )
         }
         return formationProblem(members).map { .failed("cannot form a cluster: \($0)") }

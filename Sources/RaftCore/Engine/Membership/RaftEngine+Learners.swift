@@ -17,11 +17,11 @@ extension RaftEngine {
     }
 
     /// Returns whether a learner responds, and has kept up with the log.
-    func keepsUp(_ slot: Int) -> Bool { peers[slot].catchUp.isDone && isInTouch(slot) }
+    func keepsUp(_ slot: Int) -> Bool { peers[slot].catchUp.isDone && isResponsive(slot) }
 
     private func isEligibleToVote(_ slot: Int) -> Bool {
         let voters = membership.members.indices.filter { voter in
-            quorum.contains(voter) && (voter == ownSlot || isInTouch(voter) && peers[voter].mode != .snapshot)
+            quorum.contains(voter) && (voter == ownSlot || isResponsive(voter) && peers[voter].mode != .snapshot)
         }
         return hasReported(slot) && eligibility(of: slot).mayBePromoted(beside: voters.map { eligibility(of: $0) })
     }

@@ -108,7 +108,7 @@ extension RaftEngine {
         let lacking = membership.members.indices.filter { slot in
             let id = membership.members[slot].member.id
             if outdatedMembers.contains(id) { return true }
-            return slot != ownSlot && !(isInTouch(slot) && hasReached(id))
+            return slot != ownSlot && !(isResponsive(slot) && hasReached(id))
         }
         guard !lacking.isEmpty else { return nil }
         let nodes = lacking.map { "\(membership.members[$0].member.id)" }.joined(separator: ", ")
@@ -129,7 +129,7 @@ extension RaftEngine {
     var commonVersions: Versions {
         var common = knownVersions
         for (slot, record) in membership.members.enumerated() where record.member != member {
-            common.lower(to: isInTouch(slot) ? versions(of: record.member.id) ?? .first : .first)
+            common.lower(to: isResponsive(slot) ? versions(of: record.member.id) ?? .first : .first)
         }
         var next = membership.versions
         next.machine = max(common.machine, next.machine)

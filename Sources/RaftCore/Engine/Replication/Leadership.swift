@@ -46,11 +46,11 @@ extension RaftEngine {
     }
 
     /// Returns whether a peer answers, and counts in quorums.
-    package func isInTouch(_ slot: Int) -> Bool { !peers[slot].isSuspect && isHeard(slot) }
+    package func isResponsive(_ slot: Int) -> Bool { !peers[slot].isSuspect && isHeard(slot) }
 
     /// Returns whether a member, which may be this leader, is in touch and has proven that it stores (rule H1).
     func stores(_ slot: Int) -> Bool {
-        (slot == ownSlot || isInTouch(slot) && peers[slot].mode != .snapshot) && eligibility(of: slot).stores
+        (slot == ownSlot || isResponsive(slot) && peers[slot].mode != .snapshot) && eligibility(of: slot).stores
     }
 
     /// Whether a voter receives a snapshot or has a full disk, and no quorum stores without it.
@@ -58,7 +58,7 @@ extension RaftEngine {
     /// A recent commit proves nothing then, because a full disk still takes a new leader's no-op (rules D4, H2).
     var isQuorumBlocked: Bool {
         progress.indices.contains { slot in
-            (peers[slot].mode == .snapshot || peers[slot].isDiskFull) && isInTouch(slot) && isAwaitedByQuorum(slot)
+            (peers[slot].mode == .snapshot || peers[slot].isDiskFull) && isResponsive(slot) && isAwaitedByQuorum(slot)
         }
     }
 

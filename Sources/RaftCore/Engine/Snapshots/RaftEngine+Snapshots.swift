@@ -56,7 +56,7 @@ extension RaftEngine {
     /// leader can continue a transfer that another began (rule S6).
     func snapshotDue(through target: LogIndex) -> LogIndex? {
         let step = UInt64(options.snapshotEntries)
-        guard step > 0, snapshots.taking == nil, !snapshots.isImpossible, isWorthIt else { return nil }
+        guard step > 0, snapshots.taking == nil, !snapshots.isImpossible, isLogLargeEnough else { return nil }
         let due = LogIndex(target.rawValue / step * step)
         return due > max(applySubmitted, newestSnapshot) && due >= snapshots.lost ? due : nil
     }
@@ -71,7 +71,7 @@ extension RaftEngine {
     ///
     /// A large state waits for a log of its own size, so snapshots write no more than the log does. It waits for four
     /// times its size as long as that is well below `snapshotBytes`.
-    private var isWorthIt: Bool {
+    private var isLogLargeEnough: Bool {
         let patient = min(4 * stateBytes, UInt64(options.snapshotBytes) / 4 * 3)
         return log.appendedBytes - snapshots.bytesAtLast >= (isStateLarge ? max(stateBytes, patient) : stateBytes / 2)
     }
@@ -84,7 +84,7 @@ extension RaftEngine {
     mutating func considerBytes() {
         let appended = log.appendedBytes - snapshots.bytesAtLast
         guard options.snapshotBytes > 0, appended >= min(UInt64(options.snapshotBytes), logShare) else { return }
-        // Later than `isWorthIt`, so that the next multiple of `snapshotEntries` usually comes first (rule S6).
+        // Later than `isLogLargeEnough`, so that the next multiple of `snapshotEntries` usually comes first (rule S6).
         let least = isStateLarge ? stateBytes + stateBytes / 4 : stateBytes / 2
         // A disk may have no space for a log of the size of a large state.
         guard appended >= min(least, 2 * logShare) else { return }

@@ -21,7 +21,7 @@ extension StorageTrial {
             try storage.commit(first)
             return storage
         }.close()
-        try attackEachStep(of: options.crashedCommits + 1) { trial, step in
+        try injectFaultsAtEachStep(of: options.crashedCommits + 1) { trial, step in
             guard step < options.crashedCommits else {
                 trial.close()
                 try trial.crash(kind, during: "close and open again", committing: [], in: trial.directory) {

@@ -6,11 +6,11 @@ extension StorageTrial {
     /// Lets each system call of some commits fail, one at a time, with an error of the device.
     func failedCommits() throws {
         try requireRecorder()
-        try attackEachCommit { trial, image, batches in
+        try injectFaultsAtEachCommit { trial, image, batches in
             for place in 0... {
                 guard let failed = try trial.commit(batches, in: image, .once(after: place)) else { break }
                 defer { failed.end() }
-                try trial.checkTheRest(of: failed, batches)
+                try trial.checkAfterFailure(of: failed, batches)
             }
         }
     }
@@ -18,7 +18,7 @@ extension StorageTrial {
     /// Lets the disk be full from each system call of some commits on, and from the middle of each large write.
     func fullDisk() throws {
         try requireRecorder()
-        try attackEachCommit { trial, image, batches in
+        try injectFaultsAtEachCommit { trial, image, batches in
             for fault in [CallFault.noSpace(after:), CallFault.shortWrite(after:)] {
                 for place in 0... {
                     guard let failed = try trial.commit(batches, in: image, fault(place)) else { break }
@@ -26,15 +26,17 @@ extension StorageTrial {
                     if let error = failed.error, (error as? StorageError)?.code != .full {
                         throw trial.failure("\(failed.what): it threw an error other than 'full': \(error)")
                     }
-                    try trial.checkTheRest(of: failed, batches)
+                    try trial.checkAfterFailure(of: failed, batches)
                 }
             }
         }
     }
 
     /// - Parameter attack: gets the files before the commit, and the commit.
-    private func attackEachCommit(_ attack: (StorageTrial, DirectoryImage, [StorageBatch]) throws -> Void) throws {
-        try attackEachStep(of: options.crashedCommits) { trial, step in
+    private func injectFaultsAtEachCommit(_ attack: (StorageTrial, DirectoryImage, [StorageBatch]) throws -> Void)
+        throws
+    {
+        try injectFaultsAtEachStep(of: options.crashedCommits) { trial, step in
             let batches = try trial.batches(ofStep: step)
             trial.close()
             try attack(trial, try trial.image(of: trial.directory), batches)
@@ -81,7 +83,7 @@ extension StorageTrial {
     }
 
     /// Checks a storage after a failed call: it is not used any more, and nothing that it has said was wrong.
-    func checkTheRest(of failed: FailedCommit, _ batches: [StorageBatch]) throws {
+    func checkAfterFailure(of failed: FailedCommit, _ batches: [StorageBatch]) throws {
         let after = model.applying(batches)
         let what = failed.what
         if let error = failed.error {

@@ -36,7 +36,7 @@ extension StorageTrial {
     /// long as it fails all the same.
     ///
     /// - Parameter attack: also commits the batches of its step.
-    func attackEachStep(of count: Int, _ attack: (StorageTrial, Int) throws -> Void) throws {
+    func injectFaultsAtEachStep(of count: Int, _ attack: (StorageTrial, Int) throws -> Void) throws {
         func start() throws -> StorageTrial {
             let trial = try another()
             try trial.commit(Samples.firstBatch)

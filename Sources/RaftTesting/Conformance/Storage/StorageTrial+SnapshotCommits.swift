@@ -33,7 +33,7 @@ extension StorageTrial {
         let first = try Samples.snapshot(at: 20)
         try write(first)
         try commit(StorageBatch(snapshot: first))
-        try lookAtSuperseded(first)
+        try checkSupersededReader(first)
         // A later body that is finished already stays.
         let third = try Samples.snapshot(at: 60)
         let fourth = try Samples.snapshot(at: 80)
@@ -48,7 +48,7 @@ extension StorageTrial {
         try check("after several snapshots and reopening")
     }
 
-    private func lookAtSuperseded(_ first: Snapshot) throws {
+    private func checkSupersededReader(_ first: Snapshot) throws {
         let second = try Samples.snapshot(at: 40)
         guard let reader = try storage.snapshots?.open(first.id) else { return }
         try write(second)

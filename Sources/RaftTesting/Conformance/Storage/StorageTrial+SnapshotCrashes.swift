@@ -65,13 +65,13 @@ extension StorageTrial {
                 }
                 guard let failed else { break }
                 defer { failed.end() }
-                if !isWritten { try writeAnew(next, asReceived: asReceived, after: failed, naming: batch) }
-                try checkTheRest(of: failed, [batch])
+                if !isWritten { try rewriteSnapshot(next, asReceived: asReceived, after: failed, naming: batch) }
+                try checkAfterFailure(of: failed, [batch])
             }
         }
     }
 
-    private func writeAnew(
+    private func rewriteSnapshot(
         _ snapshot: Snapshot, asReceived: Bool, after failed: FailedCommit, naming batch: StorageBatch
     ) throws {
         let what = failed.what

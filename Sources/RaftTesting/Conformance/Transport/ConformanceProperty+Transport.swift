@@ -1,14 +1,14 @@
 extension ConformanceProperty {
     // MARK: Connections
 
-    package static let connectedTold = ConformanceProperty(
+    package static let connectReported = ConformanceProperty(
         "connected-told", "Both ends learn of a connection: the other member and the addresses for its clients.")
-    package static let wayBack = ConformanceProperty(
+    package static let replyPath = ConformanceProperty(
         "way-back",
         "A node can answer a member that is not in its list of peers, over the connection that this member made.")
     package static let bothDirections = ConformanceProperty(
         "both-directions", "Two nodes that list each other as peers reach each other.")
-    package static let disconnectedTold = ConformanceProperty(
+    package static let disconnectReported = ConformanceProperty(
         "disconnected-told", "A node learns that a peer has gone.")
     package static let reconnects = ConformanceProperty(
         "reconnects", "A peer that comes back is found again, also as a new incarnation.")

@@ -49,8 +49,8 @@ public struct TransportConformance: Sendable {
 
     private static let checks: [(property: ConformanceProperty, run: @Sendable (TransportTrial) async throws -> Void)] =
         [
-            (.connectedTold, { try await $0.connectedTold() }),
-            (.wayBack, { try await $0.wayBack() }),
+            (.connectReported, { try await $0.connectReported() }),
+            (.replyPath, { try await $0.replyPath() }),
             (.intact, { try await $0.intact() }),
             (.inOrder, { try await $0.inOrder() }),
             (.bothDirections, { try await $0.bothDirections() }),
@@ -62,7 +62,7 @@ public struct TransportConformance: Sendable {
             (.clusterIdentity, { try await $0.clusterIdentity() }),
             (.formationOnly, { try await $0.formationOnly() }),
             (.rejectedHandshakes, { try await $0.rejectedHandshakes() }),
-            (.disconnectedTold, { try await $0.disconnectedTold() }),
+            (.disconnectReported, { try await $0.disconnectReported() }),
             (.reconnects, { try await $0.reconnects() }),
             (.offlinePeers, { try await $0.offlinePeers() }),
             (.updatePeers, { try await $0.updatePeers() }),

@@ -2,7 +2,7 @@ import RaftCore
 import RaftMembership
 
 extension TransportTrial {
-    func connectedTold() async throws {
+    func connectReported() async throws {
         let (one, two) = try await pair()
         for (node, other) in [(one, two), (two, one)] {
             let reported = node.listener.now.connected
@@ -127,7 +127,7 @@ extension TransportTrial {
         }
     }
 
-    func wayBack() async throws {
+    func replyPath() async throws {
         // The second node has no peers, like an empty node that a leader adds.
         let (one, two) = try await pair()
         let samples = EnvelopeSamples(from: two.member, to: one.member)

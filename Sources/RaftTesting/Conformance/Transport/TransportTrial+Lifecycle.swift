@@ -2,7 +2,7 @@ import RaftCore
 import RaftMembership
 
 extension TransportTrial {
-    func disconnectedTold() async throws {
+    func disconnectReported() async throws {
         let one = try await start(1)
         let two = try await start(2)
         await one.meet(two)

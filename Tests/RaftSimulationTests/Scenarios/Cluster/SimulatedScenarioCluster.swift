@@ -100,7 +100,7 @@ final class SimulatedScenarioCluster: ScenarioCluster {
         core.world.after(100_000_000) { [unowned self] in
             guard let raft = cluster.raft(node), raft.driver.engine.membership.isEmpty else { return }
             raft.bootstrap(Dictionary(uniqueKeysWithValues: formation.map { ($0, [address(of: $0)]) })) {
-                [unowned core] in if node.disk.hasLostData { core.properties.calledToForm(node, $0) }
+                [unowned core] in if node.disk.hasLostData { core.properties.checkBootstrapResult(node, $0) }
             }
             form(on: node)
         }
