@@ -90,7 +90,7 @@ final class ConfusedNode {
         let other = random.pick(core.nodes)
         guard other !== node, let receiver = node.process?.receiver else { return }
         // For all codes except one, the transport reports no more than this.
-        receiver.unreachable(other.id, "memory:\(other.id) rejects to talk to this node")
+        receiver.unreachable(other.id, "memory:\(other.id) rejects this node")
         if word == .amnesia {
             let claim = AmnesiaClaim("node \(node.id) shows start 1, and start 9 was seen before")
             receiver.rejectedAsAmnesiac(by: other.id, claim)
