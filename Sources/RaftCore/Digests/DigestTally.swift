@@ -5,6 +5,9 @@ package import RaftMembership
 /// A *reference* is a voter that is not quarantined, runs the established release, and has no inherited state. It has
 /// the state that clients have seen, unless it is corrupt. So nodes of a new release never outvote the references, and
 /// a reference never overwrites a state without a majority.
+///
+/// Two members of a new release that differ from one reference leave the split undecided. A bad release and a corrupt
+/// reference look alike there.
 package struct DigestTally: Hashable, Sendable {
     private struct Ballot {
         let hash: UInt64?
