@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Checks that each Swift block of a guide compiles with public API alone.
+"""Checks that each Swift block of a guide compiles with public API alone, and that each rule is short.
 
 It compiles nothing. It looks for each block in the code that is built like the package of a user: without package
 access, and without `@testable` for our modules. That code must not add members to the types of others for the block,
 unless a guide shows them: a reader would take them for API.
 
-Prints each wrong block as FILE:LINE, and exits with 1 if there is one.
+Prints each wrong block or rule as FILE:LINE, and exits with 1 if there is one.
 """
 import os
 import re
@@ -16,6 +16,8 @@ from pathlib import Path
 PUBLIC = ["Examples", "Tests/GuideTests", "Tests/FileStorageTests", "Sources/RaftDaemon/Templates"]
 # Pages for contributors, and the folder of their code; None if they show only the names of tests.
 INTERNAL = {"Scenarios.md": "Tests/RaftSimulationTests", "Rules.md": None}
+RULES = Path("Sources/RaftCore/Documentation.docc/Rules.md")
+MAXIMUM_RULE_WORDS = 200
 # The names that guides give to `raftd new`.
 TEMPLATE_NAMES = {"GatewayTemplate": "lines", "SinkTemplate": "event-file", "TransportTemplate": "direct"}
 # Manifests use none of our API. scripts/check-templates.sh loads the whole ones.
@@ -88,4 +90,10 @@ for page, line, block in blocks:
     else:
         for name in sorted(hidden[file.parent] & set(re.findall(r"\.(\w+)", block))):
             failures.append(f"{page}:{line}: .{name} looks like API, but is a helper of {file}: show it, or do without")
+text = RULES.read_text()
+for rule in re.finditer(r"(?ms)^### (\w+): .*?(?=^#|\Z)", text):
+    if (words := len(rule[0].split())) > MAXIMUM_RULE_WORDS:
+        line = text.count("\n", 0, rule.start()) + 1
+        failures.append(f"{RULES}:{line}: rule {rule[1]} has {words} words, and may have {MAXIMUM_RULE_WORDS}: "
+                        "state the invariant and its reason, and leave the details to comments in the code")
 sys.exit("\n".join(failures) or None)
