@@ -20,15 +20,18 @@ extension RaftModule {
                 summary: "The node's name in the list of members, as etcd's --name; if not set, its id"),
         ]
         #if Etcd
+        @Sendable func checkName(_ context: ModuleContext) throws {
+            guard let name = try? context.text("name"), name.utf8.count > 512 else { return }
+            throw context.error("name", "is longer than 512 bytes: shorten it")
+        }
         return .gateway(
-            "etcd", settings: settings, machine: KeyValueMachine.self, developmentPort: 2379,
+            "etcd", settings: settings, machine: KeyValueMachine.self, developmentPort: 2379, check: checkName,
             importers: [EtcdSnapshotImporter()]
         ) { context, node in
             var options = EtcdGateway.Options()
             options.progressInterval = try context.duration("progressInterval")
             options.hasCertificateUsers = try context.boolean("certificateUsers")
             options.name = (try? context.text("name")) ?? ""
-            guard options.name.utf8.count <= 512 else { throw context.error("name", "is longer than 512 bytes") }
             options.usesTLS = context.gatewayUsesTLS
             options.isReady = { context.nodeIsReady }
             options.highestPeerAppliedIndex = { context.highestPeerAppliedIndex }

@@ -31,6 +31,19 @@ struct EtcdSettingsTests {
         #endif
     }
 
+    #if Etcd
+    @Test("An overlong name is rejected with the settings, so that the command check finds it")
+    func overlongName() throws {
+        func section(nameBytes: Int) -> String {
+            let name = String(repeating: "a", count: nameBytes)
+            return "gateways: { etcd: { listen: ['tcp:127.0.0.1:2379'], name: \(name) } }"
+        }
+        #expect(try configuration(section(nameBytes: 512)).gateways == ["etcd"])
+        let error = #expect(throws: SettingsError.self) { try configuration(section(nameBytes: 513)) }
+        #expect(error.map { "\($0)" }?.contains("longer than 512 bytes") == true)
+    }
+    #endif
+
     @Test("The README has the settings")
     func readme() throws {
         let keys = RaftModule.etcd.settings.dropFirst(ConfiguredGateway.keys.count).map { key in
