@@ -87,6 +87,8 @@ def check_and_run():
 
         expect("check accepts the settings of a node that runs", raftd("check", []).returncode, 0)
         cluster.stop(1)
+        copied = [f"node.mark={cluster.directory}/1.mark", "node.id=2", f"node.data={cluster.directory}/2"]
+        mistakes.append(([*copied, f"transport.listen=tcp:127.0.0.1:{port}"], "a mark of its own"))
         for settings, words in mistakes:
             for command in "check", "run":
                 ran = raftd(command, settings)

@@ -16,9 +16,20 @@ extension NodeSettings {
         }
     }
 
-    /// Checks that the data directory, if there is one, belongs to this node. A start checks that under the lock.
+    /// Checks that the data directory and `node.mark` belong to this node, if they exist. A start checks that under the
+    /// lock.
     func checkOwner() throws(SettingsError) {
-        guard storageModule != "memory", let path = dataDirectory else { return }
+        guard storageModule != "memory" else { return }
+        try checkOwnerOfData()
+        guard !hasAutomaticID, let mark, let found = try? FileMarkStore(at: mark).read(), found.member.id != id else {
+            return
+        }
+        let message = "\(mark) belongs to node \(found.member.id), this is node \(id): give each node a mark of its own"
+        throw settings.error(SettingsProblem("node.mark", message))
+    }
+
+    private func checkOwnerOfData() throws(SettingsError) {
+        guard let path = dataDirectory else { return }
         let directory = DataDirectory(path)
         guard let owner = try? DirectoryOwner(of: directory) else { return }
         do {
