@@ -18,6 +18,8 @@ struct CheckCommand: DaemonCommand {
         var configuration = try settings.load(registry)
         try configuration.checkOwner()
         configuration.hints += try configuration.checkCertificates()
+        // `run` raises the limit too, and so accepts more threads than the shell's limit would allow.
+        Platform.raiseDescriptorLimit()
         try DescriptorBudget(for: configuration).checkThreads()
         // These modules check their settings when they are made, and open nothing before the node starts.
         let context = ModuleContext(configuration: configuration)
