@@ -98,6 +98,7 @@ struct OTLPSettingsTests {
             ("TRACES_PROTOCOL", "http/json", "is “http/json”, but only http/protobuf is supported"),
             ("TIMEOUT", "10s", "is “10s”; accepted: a whole number"), ("TIMEOUT", "-1", "is “-1”"),
             ("ENDPOINT", "collector:4318", "is not a URL"), ("ENDPOINT", "http://a:65536", "is not a URL"),
+            ("ENDPOINT", "http://a:99999999999999999999", "is not a URL"),
             ("ENDPOINT", "http://", "is not a URL"), ("ENDPOINT", "http://a/b c", "is not a URL"),
             ("ENDPOINT", "http://me:s3cr3t@a", "has a user"), ("ENDPOINT", "http://a/?key=s3cr3t", "has a user"),
             ("HEADERS", "s3cr3t", "has a mistake in entry 1"),

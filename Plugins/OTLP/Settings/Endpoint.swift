@@ -19,7 +19,9 @@ struct Endpoint: Sendable, CustomStringConvertible {
     init(_ given: GivenOption, isBase: Bool) throws(OptionProblem) {
         guard let url = URLComponents(string: given.text, encodingInvalidCharacters: false),
             let scheme = url.scheme?.lowercased(), scheme == "http" || scheme == "https",
-            let name = url.encodedHost, !name.isEmpty, (1...65535).contains(url.port ?? 80)
+            let name = url.encodedHost, !name.isEmpty,
+            // A port that overflows an integer is nil, but has a range.
+            url.rangeOfPort == nil || (1...65535).contains(url.port ?? 0)
         else { throw given.problem("is not a URL with http:// or https://, such as http://localhost:4318") }
         guard url.user == nil, url.password == nil, url.query == nil, url.fragment == nil else {
             throw given.problem("has a user, a query or a fragment: remove it, and put credentials in a header")
