@@ -240,6 +240,27 @@ struct OTLPExporterTests {
         }
         withExtendedLifetime(directory) {}
     }
+
+    @Test(
+        "A variable for TLS that is not the path of a file is rejected, and not quoted",
+        arguments: ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"])
+    func wrongFileVariables(option: String) throws {
+        let directory = try TemporaryDirectory()
+        let files = try TestCertificates(in: directory.path)
+        let variable = "OTEL_EXPORTER_OTLP_" + option
+        var environment = [
+            "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE": files.path("client-write.pem"),
+            "OTEL_EXPORTER_OTLP_CLIENT_KEY": files.path("client-write.key"),
+        ]
+        for value in ["-----BEGIN PRIVATE KEY-----\ns3cr3t"] {
+            environment[variable] = value
+            let options = try makeOptions("endpoint: 'https://a'", environment: environment)
+            let thrown = #expect(throws: OptionProblem.self) { _ = try options.tls.makeHandler(for: options.endpoint) }
+            #expect(thrown?.variable == variable)
+            #expect(thrown?.message.contains("s3cr3t") == false)
+        }
+        withExtendedLifetime(directory) {}
+    }
     #endif
 }
 

@@ -28,7 +28,7 @@ struct ClientTLS: Sendable {
         if let certificate, let key {
             configuration.certificateChain = try Self.certificates(in: certificate).map { .certificate($0) }
             guard let privateKey = try? NIOSSLPrivateKey(file: key.text, format: .pem) else {
-                throw key.problem("names \(key.text), which is not a readable PEM file with an unencrypted private key")
+                throw key.fileProblem(expected: "a readable PEM file with an unencrypted private key")
             }
             configuration.privateKey = .privateKey(privateKey)
         }
@@ -50,7 +50,7 @@ struct ClientTLS: Sendable {
 
     private static func certificates(in file: GivenOption) throws(OptionProblem) -> [NIOSSLCertificate] {
         guard let certificates = try? NIOSSLCertificate.fromPEMFile(file.text), !certificates.isEmpty else {
-            throw file.problem("names \(file.text), which is not a readable PEM file with certificates")
+            throw file.fileProblem(expected: "a readable PEM file with certificates")
         }
         return certificates
     }

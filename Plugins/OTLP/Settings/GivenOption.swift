@@ -15,6 +15,13 @@ struct GivenOption: Sendable {
         return OptionProblem(setting: setting, variable: variable, message: subject + message)
     }
 
+    /// Returns an error about the file that this option names.
+    ///
+    /// It does not quote a variable, in which a common mistake is to put the private key instead of its path.
+    func fileProblem(expected: String) -> OptionProblem {
+        problem(variable == nil ? "names \(text), which is not \(expected)" : "is not the path of \(expected)")
+    }
+
     /// Returns the entries of a text such as `name=value,other=a%20b`, which is W3C Baggage without metadata.
     ///
     /// An error names only the position of an entry, because the text may be secret.

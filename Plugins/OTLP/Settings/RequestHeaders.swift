@@ -35,7 +35,7 @@ enum RequestHeaders: Sendable {
 
     private static func read(_ file: GivenOption) throws(OptionProblem) -> HTTPHeaders {
         guard let bytes = try? Data(contentsOf: URL(filePath: file.text)), bytes.count <= maximumFileBytes else {
-            throw file.problem("names \(file.text), which is not a readable file of at most 64KiB")
+            throw file.fileProblem(expected: "a readable file of at most 64KiB")
         }
         var headers = HTTPHeaders()
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
