@@ -7,6 +7,12 @@ import Testing
 
 @testable import RaftTracingOTLP
 
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
 #if TLS
 import NIOSSL
 #endif
@@ -252,7 +258,9 @@ struct OTLPExporterTests {
             "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE": files.path("client-write.pem"),
             "OTEL_EXPORTER_OTLP_CLIENT_KEY": files.path("client-write.key"),
         ]
-        for value in ["-----BEGIN PRIVATE KEY-----\ns3cr3t"] {
+        let pipe = directory.path + "/pipe"
+        try #require(mkfifo(pipe, 0o600) == 0)
+        for value in ["-----BEGIN PRIVATE KEY-----\ns3cr3t", pipe] {
             environment[variable] = value
             let options = try makeOptions("endpoint: 'https://a'", environment: environment)
             let thrown = #expect(throws: OptionProblem.self) { _ = try options.tls.makeHandler(for: options.endpoint) }

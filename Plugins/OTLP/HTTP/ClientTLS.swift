@@ -27,7 +27,7 @@ struct ClientTLS: Sendable {
         }
         if let certificate, let key {
             configuration.certificateChain = try Self.certificates(in: certificate).map { .certificate($0) }
-            guard let privateKey = try? NIOSSLPrivateKey(file: key.text, format: .pem) else {
+            guard key.namesRegularFile, let privateKey = try? NIOSSLPrivateKey(file: key.text, format: .pem) else {
                 throw key.fileProblem(expected: "a readable PEM file with an unencrypted private key")
             }
             configuration.privateKey = .privateKey(privateKey)
@@ -49,7 +49,9 @@ struct ClientTLS: Sendable {
     }
 
     private static func certificates(in file: GivenOption) throws(OptionProblem) -> [NIOSSLCertificate] {
-        guard let certificates = try? NIOSSLCertificate.fromPEMFile(file.text), !certificates.isEmpty else {
+        guard file.namesRegularFile, let certificates = try? NIOSSLCertificate.fromPEMFile(file.text),
+            !certificates.isEmpty
+        else {
             throw file.fileProblem(expected: "a readable PEM file with certificates")
         }
         return certificates

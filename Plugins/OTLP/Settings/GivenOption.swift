@@ -1,3 +1,4 @@
+import FoundationEssentials
 import RaftDaemon
 
 /// The text of an option, and where the user has given it: in a setting, or in one of OpenTelemetry's variables.
@@ -7,6 +8,13 @@ struct GivenOption: Sendable {
     var setting: String
     /// The environment variable; nil if the text is the value of the setting.
     var variable: String?
+
+    /// Whether the text is the path of a regular file. Reading anything else, such as a pipe, can block for ever.
+    var namesRegularFile: Bool {
+        let path = URL(filePath: text).resolvingSymlinksInPath().path
+        let attributes = try? FileManager.default.attributesOfItem(atPath: path)
+        return attributes?[.type] as? FileAttributeType == .typeRegular
+    }
 
     /// Returns an error about this option.
     /// - Parameter message: The mistake and its correction, as in `is not a URL: …`.

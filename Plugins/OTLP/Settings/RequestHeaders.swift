@@ -34,7 +34,9 @@ enum RequestHeaders: Sendable {
     }
 
     private static func read(_ file: GivenOption) throws(OptionProblem) -> HTTPHeaders {
-        guard let bytes = try? Data(contentsOf: URL(filePath: file.text)), bytes.count <= maximumFileBytes else {
+        guard file.namesRegularFile, let bytes = try? Data(contentsOf: URL(filePath: file.text)),
+            bytes.count <= maximumFileBytes
+        else {
             throw file.fileProblem(expected: "a readable file of at most 64KiB")
         }
         var headers = HTTPHeaders()
