@@ -23,12 +23,14 @@ box_start() {
     local group end=$((SECONDS + 120)) state
     mkdir -p "$work/root"
     for group in $(box_groups); do mkdir -p "$group"; done
-    # Start only basic.target, and not the services of this host.
+    # Start only basic.target, and not the services of this host. A node wants network-online.target, whose services
+    # would configure the container's network, or wait minutes for it.
     BOX_GROUPS=$(box_groups) setsid unshare --mount --propagation private bash -c '
         for group in $BOX_GROUPS; do echo $$ >"$group/cgroup.procs"; done
         mount -t tmpfs -o mode=755 tmpfs /run/systemd
         mount --bind "${SYSTEM_ROOT:-/}" "$1"
         exec systemd-nspawn --quiet --directory "$1" --volatile=overlay --register=no --keep-unit --boot --console=pipe \
+            --tmpfs=/etc/systemd/system/network-online.target.wants \
             --link-journal=no --machine="$2" "${@:3}" -- systemd.unit=basic.target' \
         _ "$work/root" "$box_name" "$@" >"$work/box.log" 2>&1 </dev/null &
     box_supervisor=$!
