@@ -372,8 +372,7 @@ def compare(cluster, row):
         leader = cluster.status(2)[1]["leader"]
         survivor = next(node for node in asked if node != leader and node not in row.sick)
         cluster.kill(leader)
-        # A member whose state machine hangs can win the election, and hands over only after seconds. It never answers the
-        # calls that it has accepted meanwhile, so a client must retry.
+        # The first attempts may time out during the election.
         has_written = any(cluster.write(on=survivor, timeout=5) for _ in range(6))
         expect("a write and a read work without the leader", has_written and cluster.read(survivor), True)
         cluster.start(leader)
