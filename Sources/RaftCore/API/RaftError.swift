@@ -2,8 +2,8 @@ public import RaftMembership
 
 /// An error from a call on a node or a client, with the outcome of its command.
 ///
-/// A proposal has one of three outcomes (rule W1). *Committed*: the call returns its output. *Rejected*: it was never
-/// appended and is safe to retry. *Unknown*: it may or may not be applied. `outcome` distinguishes the last two.
+/// A proposal has one of three outcomes (rule W1). *Committed*: the call returns its output. *Rejected*: it is never
+/// applied, and is safe to retry. *Unknown*: it may or may not be applied. `outcome` distinguishes the last two.
 public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kind of the error.
     public var code: Code
