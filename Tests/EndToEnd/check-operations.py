@@ -75,6 +75,7 @@ def check_and_run():
         ([f"clients.listen=tcp:raft-1.example:{port}"], f"tcp:0.0.0.0:{port}"),
         ([f"clients.listen=tcp:127.0.0.1:{port}", f"metrics.listen=tcp:0.0.0.0:{port}"], "overlaps with"),
         (["clients.advertise=" + ",".join(f"tcp:{'a' * 200}:{each}" for each in range(1, 30))], "limit of 4 KiB"),
+        (["tracing.otlp.headersFile=/missing", "tracing.spans=otlp"], "not a readable file"),
         (["storage.module=memory"], "has the storage lmdb"),
         (["cluster=other"], 'belongs to node 1 of cluster "check"'),
         (["node.id=2", f"transport.listen=tcp:127.0.0.1:{port}"], 'belongs to node 1 of cluster "check"'),

@@ -26,6 +26,9 @@ struct CheckCommand: DaemonCommand {
         do {
             _ = try registry.machine(configuration.machineModule).make(context)
             _ = try registry.transport(configuration.transportModule).make(context)
+            if case .module(let name) = configuration.spans {
+                _ = try registry.spanExporter(name).make(context)
+            }
         } catch let problem as SettingsProblem {
             throw configuration.settings.error(problem)
         } catch let error as StorageError where error.code == .foreign {

@@ -229,7 +229,7 @@ public struct RaftModule: Sendable {
     ///   - warnings: Returns one line for each mistake that must not stop the node. A starting node logs them, and
     ///     the command `check` prints them.
     ///   - make: Returns the exporter, which must not block, because the threads of the node call it. With nil, the
-    ///     node records no spans.
+    ///     node records no spans. It connects to nothing and creates nothing yet: the command `check` calls it too.
     public static func spanExporter(
         _ name: String, settings: [SettingKey] = [],
         check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
