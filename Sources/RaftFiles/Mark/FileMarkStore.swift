@@ -76,6 +76,12 @@ package final class FileMarkStore: MarkStore {
             + "set node.mark to use another path"
     }
 
+    /// Throws if the mark's directory exists, and this process may not create files in it.
+    package func checkWritable() throws(StorageError) {
+        guard access(directory, W_OK) != 0, errno != ENOENT else { return }
+        throw StorageError(.io, "cannot write in \(directory): \(SystemError.last()); \(advice)")
+    }
+
     package func write(_ mark: NodeMark) throws { try write(mark, syncs: true) }
 
     package func writeWithoutSync(_ mark: NodeMark) throws { try write(mark, syncs: false) }

@@ -138,7 +138,7 @@ package enum BackupRestoration {
         let isDirectory = access(backup + "/", F_OK) == 0
         if isDirectory {
             let archive = try RaftArchive(at: backup, opensAhead: node.switchesUser)
-            try node.switchToOwner()
+            try node.prepareForNewCluster()
             let done = try recovery.restore(archive, upTo: target ?? .end) { "--before \($0)" }
             var restored = report(done.snapshot, from: done.backup)
             restored.notes = done.notes
@@ -151,7 +151,7 @@ package enum BackupRestoration {
             throw DaemonError(.usage, "\(backup) is not a directory: --before and --until need that of raftctl archive")
         }
         let pipe: PipedBackup? = node.switchesUser ? try PipedBackup(opening: backup) : PipedBackup(backup)
-        try node.switchToOwner()
+        try node.prepareForNewCluster()
         let done =
             if let pipe { try recovery.restore(pipe, spooledIn: directory) } else {
                 try recovery.restoreFile(at: backup)

@@ -50,7 +50,7 @@ package final class QuorumRecovery {
             guard survivor.id != node.id, let path = survivor.directory else { continue }
             node.readAhead(survivor.id, in: path)
         }
-        try node.switchToOwner()
+        try node.prepareForNewCluster()
         // This finds corruption without changing anything.
         let inspection = try node.inspection()
         recovery = node.recovery

@@ -52,6 +52,13 @@ package struct StoppedNode {
         try user?.switchProcess(toWorkIn: DataDirectory(directory.path))
     }
 
+    /// Does `switchToOwner` for a command that creates a cluster. That cannot be repeated, so the mark, which is
+    /// written last, is checked first.
+    func prepareForNewCluster() throws {
+        try switchToOwner()
+        try (recovery.storage.mark as? FileMarkStore)?.checkWritable()
+    }
+
     /// Reads the data of another survivor now, if it may be unreadable after `switchToOwner`.
     mutating func readAhead(_ survivor: NodeID, in path: String) {
         guard let user else { return }

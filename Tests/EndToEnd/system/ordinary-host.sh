@@ -155,6 +155,9 @@ offline() {
     restores "an archive" "$work/archive"
 
     rm -rf /var/lib/raftd/*
+    check "nothing is restored beside a mark that raftd cannot write" \
+        grep -q 'set node.mark' <(raftd restore --config /etc/raftd/1.yaml --set node.mark=/etc/1.mark backup 2>&1)
+    check "that leaves no data" test -z "$(ls /var/lib/raftd)"
     echo frames >backup-wal
     check "a file is not restored without its write-ahead log" \
         grep -q 'not complete without' <(raftd restore --config /etc/raftd/1.yaml backup 2>&1)
