@@ -276,6 +276,8 @@ struct StatementRules {
             if isQuery || !found.isPragma && VirtualTables.pragmas.contains(name) { return SQLITE_OK }
             return found.deny(
                 .notAllowed, "PRAGMA \(name) is allowed only in a query, because its rows differ between members")
+        case (_, _?) where Self.unsupportedPragmas.contains(name):
+            return found.deny(.notAllowed, "PRAGMA \(name) is not allowed, except to turn it off")
         case ("writable_schema", _):
             return found.deny(.notAllowed, "PRAGMA writable_schema is not allowed; \(Self.loadAdvice)")
         default:
