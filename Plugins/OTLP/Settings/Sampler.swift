@@ -23,7 +23,8 @@ enum Sampler: Equatable {
                 return .parentBased(ratio: 1)
             }
             guard let ratio = Double(argument.text), (0...1).contains(ratio) else {
-                throw argument.problem("is “\(argument.text)”; accepted: a number from 0 to 1, by default 1")
+                throw argument.problem(
+                    "is “\(argument.text)”; accepted: a number from 0 to 1; without one, every request is traced")
             }
             return .parentBased(ratio: ratio)
         default:
