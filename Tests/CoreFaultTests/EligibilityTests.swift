@@ -227,7 +227,7 @@ struct EligibilityTests {
         var leader = try Self.leader(.quarantined)
         leader.beat([2])
         leader.change(.setVoters([3]))
-        withKnownIssue("only the voters that store are counted") { #expect(!leader.engine.membership.isJoint) }
+        #expect(!leader.engine.membership.isJoint)
     }
 
     @Test("Voters that are shutting down do not let a hung learner be promoted (H8)", arguments: [false, true])

@@ -223,8 +223,8 @@ extension RaftEngine {
         leadership.change?.goal = goal
         switch membership.step(toward: goal, isCaughtUp: { isPromotable($0) }) {
         case .append(let next):
-            if let validationError = missingQuorum(of: next) ?? missingStorage(of: next) {
-                failChange(validationError)
+            if let reason = missingQuorum(of: next) ?? missingStorage(of: next) ?? missingCorrectState(of: next) {
+                failChange(reason)
                 return
             }
             guard !awaitsFirstReplies(for: next) else { return }
@@ -254,6 +254,15 @@ extension RaftEngine {
         return
             "the new configuration could commit no writes, because voters "
             + "\(failing.map(\.description).joined(separator: ", ")) do not store entries: repair or remove them first"
+    }
+
+    /// Returns the reason why no voter could serve after a change: all are quarantined (rule Q1). A verdict may come
+    /// while the change waits for a learner, so this is checked before each step.
+    private func missingCorrectState(of next: Membership) -> String? {
+        let isQuarantined = membership.audit.isQuarantined
+        guard next.isJoint, next.voters.allSatisfy(isQuarantined), !membership.voters.allSatisfy(isQuarantined)
+        else { return nil }
+        return "the new configuration would have only quarantined voters: repair one first, or keep another voter"
     }
 
     /// Returns the reason why a change must wait: too many of the new voters do not answer. They could not form a
