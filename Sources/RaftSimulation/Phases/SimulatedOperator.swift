@@ -43,7 +43,13 @@ struct SimulatedOperator {
         if membership.audit.isUndecided { return compareOrChoose(raft, engine) }
         guard let verdict = verdicts.first(where: { $0.phase != .released }) else {
             comparisons = 0
-            if !verdicts.isEmpty { clear(raft, membership) }
+            // The verdict on a removed node still keeps others with its executable on probation (rule H7).
+            let members = core.nodes.filter { membership.slot(of: $0.id) != nil }
+            if let blamed = members.first(where: { membership.audit.blames($0.lastExecutable) }) {
+                restart(blamed, withBuild: core.makeBuild())
+            } else if !verdicts.isEmpty {
+                clear(raft, membership)
+            }
             return
         }
         let node = core.nodes[verdict.node.simulatedIndex]
