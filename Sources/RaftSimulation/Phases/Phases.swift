@@ -293,6 +293,14 @@ final class Phases {
         let membership = configurations[0]
         if core.allowsAnyLoss, !properties.isQuorum(of: membership, properties.isIntact) { return .lostQuorum }
         guard core.phase == .liveness else { return nil }
+        // The plan keeps a quorum of intact disks, but one of them may hold a diverged state.
+        let isCorrect = { (member: Member) in
+            self.properties.isIntact(member) && !self.hasDiverged(self.core.nodes[member.id.simulatedIndex])
+        }
+        let hasLostData = membership.members.contains {
+            membership.isVoter($0.member.id) && !properties.isIntact($0.member)
+        }
+        if hasLostData, !properties.isQuorum(of: membership, isCorrect) { return .lostQuorum }
         if !survivorsWithLatentFaults.isEmpty { return .latentFault }
         let isChangeEarly = nodes.allSatisfy { $0.configuredAt < start + healthDeadline }
         if victims.isEmpty, hadCoreQuorum, !hasCoreQuorum, isChangeEarly { return .lateChange }
