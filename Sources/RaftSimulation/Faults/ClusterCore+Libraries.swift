@@ -37,15 +37,15 @@ extension ClusterCore {
         world.after(3_000_000_000) { [unowned self] in alignLibraries() }
     }
 
-    /// Gives every node the cluster's latest library, if a voter can continue with that. The others then need its
-    /// snapshot. Otherwise each node gets the library for its own next entry.
+    /// Gives every node the cluster's latest library, if a voter that is not quarantined can continue with that. The
+    /// others then need its snapshot. Otherwise each node gets the library for its own next entry.
     private func restartWithRightLibraries() {
         guard let latest = properties.library(after: properties.lastCommitted)?.latest else { return }
         let first = properties.libraries.firstIndex(admitting: latest)
         let membership = properties.committedConfiguration.membership
         let nodes = nodes.filter { !areFaultsOver || $0.isInCore }
         let hasSource = nodes.contains { node in
-            membership.voters.contains(node.id)
+            membership.voters.contains(node.id) && !membership.audit.isQuarantined(node.id)
                 && membership.members.contains { $0.member.id == node.id && properties.isIntact($0.member) }
                 && node.disk.database.synced.position >= first
                 && node.disk.database.synced.position <= node.disk.image.last.index
