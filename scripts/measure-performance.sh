@@ -9,7 +9,7 @@
 #
 #   chart          writes of raftd and etcd in turn, in runs of 10 s; 7 minutes
 #   comparison     reads, watches, failover and more loads beside etcd, in short runs; 6 minutes
-#   tradeoffs      an idle cluster, the CPU time of a put, and failover with equal timers, beside etcd; 8 minutes
+#   tradeoffs      an idle cluster, the CPU time of a put, and failover with equal timers, beside etcd; 15 minutes
 #   costs          the CPU time of calls of etcd's API, by thread; 2 minutes
 #   steady         tails at a constant rate, memory and restarts, beside etcd; 19 minutes
 #   contention     reads that could wait for each other, beside etcd; 3 minutes

@@ -132,8 +132,8 @@ def written_bytes(cluster):
 def measure_tradeoffs(options):
     """Yields what an idle cluster and a put cost; and with equal timers, failovers and large puts after a pause."""
     for name, cluster in clusters(options):
-        time.sleep(2)  # Until the writes of the start are on disk.
-        before, seconds = written_bytes(cluster), 10  # A multiple of the interval of raftd's pulse.
+        time.sleep(25)  # The first checkpoints after a start write more.
+        before, seconds = written_bytes(cluster), 30  # A multiple of the intervals of raftd's pulses and checkpoints.
         time.sleep(seconds)
         disk, network = ((new - old) / seconds for new, old in zip(written_bytes(cluster), before))
         yield {"system": name, "version": version(cluster.program), "idle_disk": disk, "idle_network": network}
@@ -206,7 +206,7 @@ def main():
                         help="instead measure tails at a constant rate, memory and restarts, into steady.json; 6 minutes a round")
     parser.add_argument("--tradeoffs", action="store_true",
                         help="instead measure an idle cluster, the CPU time of a put, and failover with equal timers,\n"
-                             "into tradeoffs.json; 90 seconds a round")
+                             "into tradeoffs.json; 3 minutes a round")
     parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with --costs or --steady: also measure this earlier raftd")
     parser.add_argument("--contention", nargs="*", choices=list(contention.ROWS), metavar="ROW",
                         help="instead measure reads that could wait for each other, into contention.json; 3 minutes.\n"
