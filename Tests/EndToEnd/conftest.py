@@ -22,6 +22,8 @@ def pytest_configure():
     processes.supervise()
     # An option of the calling make, such as --ignore-errors, must not reach the builds.
     os.environ.pop("MAKEFLAGS", None)
+    # `run` sets this for our pytest only. Scripts start others that need their plugins.
+    os.environ.pop("PYTEST_DISABLE_PLUGIN_AUTOLOAD", None)
     os.environ["PATH"] += ":/usr/sbin:/sbin"
 
 
