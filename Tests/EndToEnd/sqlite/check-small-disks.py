@@ -120,7 +120,8 @@ def statement(number):
 
 def fill(cluster):
     """Inserts ever fewer rows until they are rejected. The last commands are within the small budget, and have no draft."""
-    for rows in 8000, 2000, 400:
+    # That budget has 512 entries, and a row has one in its table and in up to two indexes.
+    for rows in 8000, 2000, 400, 150:
         while cluster.write(insert(chance.choice(TABLES), rows, 1000)):
             pass
     status = cluster.raftctl("status").stdout
@@ -154,6 +155,8 @@ def serial(cluster):
     cluster.must("verify", timeout=120)
     check("the members have equal states when the disks are full", True)
     shrink(cluster)
+    # With an index on their body, the next rows would not fit the disks.
+    cluster.must("sql", "DROP INDEX IF EXISTS a_0; DROP INDEX IF EXISTS a_1", timeout=60)
     # The file keeps its size, so each write must still fit the little space that is left for the write-ahead log.
     for _ in range(60):
         wait_until("writes resume", lambda: cluster.write(insert("a", 400, 1000)) or time.sleep(1))
