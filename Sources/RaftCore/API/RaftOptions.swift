@@ -64,7 +64,7 @@ public struct RaftOptions: Hashable, Sendable {
     /// suspended.
     public var leaseDrift = 10
 
-    /// The longest time for which the status may be better than the truth (rules H1, H2).
+    /// The time within which the status shows that a member has stopped working (rules H1, H2).
     ///
     /// A third of it is the *deadline* within which a member must store and apply an entry, and the idle time after
     /// which the leader appends a pulse. The deadline is at least two maximum election timeouts. Use the same value on

@@ -162,7 +162,7 @@ extension SettingsTable {
             SettingKey(
                 "raft.healthLimit", .duration(in: .seconds(1)...hour * 24),
                 default: .text(DurationText(defaults.healthLimit).description),
-                summary: "The longest time for which the status may be better than the truth"),
+                summary: "The time within which the status shows that a member has stopped working"),
             SettingKey(
                 "raft.scrubInterval", .duration(in: .zero...hour * 8760),
                 default: .text(DurationText(defaults.scrubInterval).description),
