@@ -16,7 +16,7 @@ package struct MemberFaults: OptionSet, Hashable, Sendable {
     @inlinable package static var stalledDisk: Self { Self(rawValue: 1 << 4) }
     /// Entries in its log are corrupt (rule D3).
     @inlinable package static var corruptLog: Self { Self(rawValue: 1 << 5) }
-    /// It may lack votes or entries that it has acknowledged (rules L3, M10).
+    /// It lacks entries that it has acknowledged. Only its leader can know that (rule L3).
     @inlinable package static var lostData: Self { Self(rawValue: 1 << 6) }
 
     package static var all: Self { Self(rawValue: (1 << 7) - 1) }
@@ -84,7 +84,7 @@ package struct Eligibility: Hashable, Sendable {
     package var campaignsLast: Bool { grade < .able }
 
     /// Whether it grants pre-votes. Without a durable vote to follow, a pre-vote would only raise the term.
-    package var grantsPreVotes: Bool { faults.isDisjoint(with: [.stalledDisk, .lostData]) }
+    package var grantsPreVotes: Bool { !faults.contains(.stalledDisk) }
 
     // MARK: Leadership transfers
 

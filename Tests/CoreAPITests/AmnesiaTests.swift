@@ -144,11 +144,10 @@ struct MemoryAmnesiaTests {
         await node.shutdown()
     }
 
-    @Test(
-        "A node with older data and no mark is refused by its peers and stops, and the others continue (M10)")
+    @Test("A node with older data and no mark learns from its leader what it has lost, and rejoins (L3, M10)")
     func rolledBack() async throws {
         let network = MemoryNetwork()
-        var storages = [MemoryStorage(), MemoryStorage(), MemoryStorage()]
+        let storages = [MemoryStorage(), MemoryStorage(), MemoryStorage()]
         var nodes: [Raft<Log>] = []
         for id in 1...3 as ClosedRange<UInt64> {
             nodes.append(try await start(NodeID(id), storages[Int(id) - 1], on: network))
@@ -159,16 +158,23 @@ struct MemoryAmnesiaTests {
             await third.status().membership.members.isEmpty ? nil : true
         }
         await third.shutdown()
+        try await write(5, through: Array(nodes[..<2]))
         let old = try MemoryStorage(copying: storages[2])
         // The node runs, and then starts with its earlier data.
         let again = try await start(3, storages[2], on: network)
-        _ = try await poll("a leader") { await again.status().leader == nil ? nil : true }
+        try await write(6, through: Array(nodes[..<2]))
+        _ = try await poll("node 3 has acknowledged the write") { [nodes] () -> Bool? in
+            for node in nodes[..<2] {
+                let status = await node.status()
+                if status.peers.contains(where: { $0.id == 3 && $0.matchIndex == status.lastIndex }) { return true }
+            }
+            return nil
+        }
         await again.shutdown()
-        storages[2] = old
         let amnesiac = try await start(3, old, on: network)
         let end = await amnesiac.waitUntilStopped()
         #expect(end?.code == .amnesiac)
-        #expect(end?.message.contains("another process had the same start number") == true, "\(end?.message ?? "")")
+        #expect(end?.message.contains("which this node had acknowledged") == true, "\(end?.message ?? "")")
         try await write(7, through: Array(nodes[..<2]))
         let former = await amnesiac.status().member
         await amnesiac.shutdown()

@@ -97,7 +97,6 @@ struct RestoredVolumeTests {
         _ = try await cluster.change([.add(3, addresses: ["memory:3"])])
         try await write(through: 3)
         await cluster.stop(id)
-        // This network does not repeat a handshake, so the others must have a leader at the first one.
         for other in cluster.ids { try await write(through: other) }
 
         try await cluster.start(id, storage: copy)

@@ -9,8 +9,7 @@ import Testing
 @Suite("What a member may do")
 struct EligibilityTests {
     enum Fault: CaseIterable {
-        case none, hung, halted, quarantined, corruptState, corruptLog, fullDisk, stalledDisk, lostData, stopping
-        case probation
+        case none, hung, halted, quarantined, corruptState, corruptLog, fullDisk, stalledDisk, stopping, probation
     }
 
     enum Campaign { case inTurn, last, never }
@@ -40,7 +39,6 @@ struct EligibilityTests {
         (.stopping, Decisions(campaign: .last)),
         (.corruptLog, Decisions(campaign: .never)),
         (.stalledDisk, Decisions(campaign: .never, grantsPreVotes: false)),
-        (.lostData, Decisions(campaign: .never, grantsPreVotes: false)),
     ]
 
     private static let halt = RaftStatus.Halt(index: 2, reason: "a test")
@@ -74,7 +72,7 @@ struct EligibilityTests {
             disk: disk, recovered: recovery.finish(hardState: hard, snapshot: nil), options: options)
         node.receive(node.heartbeat(2), from: 1)
         switch fault {
-        case .none, .quarantined, .corruptLog, .lostData: break
+        case .none, .quarantined, .corruptLog: break
         case .hung: node.updateCondition { $0.fitness.isHung = true }
         case .probation: node.updateCondition { $0.fitness.isOnProbation = true }
         case .stopping: node.updateCondition { $0.fitness.isStopping = true }
@@ -89,9 +87,6 @@ struct EligibilityTests {
             }
         }
         node.receive(node.heartbeat(2), from: 1)
-        if fault == .lostData {
-            node.step(.dataLossSuspected(true))
-        }
         return node
     }
 

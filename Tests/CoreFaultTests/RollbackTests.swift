@@ -4,7 +4,7 @@ import Testing
 @testable import CoreTestHelpers
 @testable import RaftCore
 
-/// Rules L3, M10 and M11: a rollback that is detected leads to a new incarnation, unless that may cost the quorum.
+/// Rules L3, M10 and M11: a member that was rolled back decides no election, unless that would cost the quorum.
 @Suite("Members whose data and mark were rolled back")
 struct RollbackTests {
     /// Returns a leader that has found that member 2 lacks entry 2, and the effects of that finding.
@@ -183,27 +183,148 @@ struct RollbackTests {
         #expect(try bench.storage.recover().terms.last.index == 3)
     }
 
-    // MARK: Rejections by peers
+    // MARK: The memory of peers
 
-    /// Returns whether node 1 takes a new incarnation when node 2 rejects it, and says that it can be added again.
-    private static func believesRejection(in membership: Membership, _ options: RaftOptions = RaftOptions()) throws
-        -> Bool
-    {
+    private static let laterRun = ProcessRun(startCounter: 4, nonce: 1, term: 1)
+    private static let revertedRun = ProcessRun(startCounter: 4, nonce: 2, term: 1)
+
+    private static var revertedSoleVoter: ProcessRun {
+        var run = revertedRun
+        run.isSoleVoter = true
+        return run
+    }
+
+    /// Returns node 1, after it has seen a later run of each of these peers, and then the reverted one.
+    private static func remembering(_ peers: [UInt64]) throws -> DriverBench {
+        let bench = try DriverBench(TestEngine.three)
+        for peer in peers.map({ TestEngine.member($0) }) {
+            bench.driver.host.reached(peer, processRun: laterRun)
+            bench.driver.host.reached(peer, processRun: revertedRun)
+        }
+        bench.settle()
+        return bench
+    }
+
+    /// Returns the engine of node 1, which has noticed the rollback of these peers.
+    private static func doubting(
+        _ peers: [UInt64], in membership: Membership = TestEngine.three, _ options: RaftOptions = RaftOptions()
+    ) throws -> TestEngine {
+        var node = try TestEngine(1, log: [1], membership, commit: 2, options: options)
+        for peer in peers {
+            node.step(.peerRolledBack(TestEngine.member(peer), evidence: "older"))
+        }
+        return node
+    }
+
+    /// Returns the answers of a node to a pre-vote and a vote of node 2, whose log is as long as its own.
+    private static func grants(_ node: TestEngine) -> [Bool] {
+        var node = node
+        var effects = node.receive(node.voteRequest(2, isPreVote: true))
+        effects += node.receive(node.voteRequest(2))
+        while node.engine.log.isHardStatePending {
+            effects += node.persist()
+        }
+        return effects.voteReplies.map(\.isGranted)
+    }
+
+    private static func acceptsRevertedPeer(_ options: RaftOptions = RaftOptions()) throws -> Bool {
+        let host = try DriverBench(TestEngine.three, options: options).driver.host
+        host.reached(TestEngine.member(2), processRun: laterRun)
+        return host.rejection(of: TestEngine.member(2), processRun: revertedRun) == nil
+    }
+
+    @Test("A peer that was rolled back keeps its connection, so that it can learn what it lacks (M10)")
+    func keepsConnection() throws { #expect(try Self.acceptsRevertedPeer()) }
+
+    @Test("A rollback is noticed on a connection in either direction (M10)", arguments: [false, true])
+    func noticed(isIncoming: Bool) throws {
+        let bench = try DriverBench(TestEngine.three)
+        let peer = TestEngine.member(2)
+        bench.driver.host.reached(peer, processRun: Self.laterRun)
+        // The transport may still reject this handshake, as that of a copy (N6).
+        _ = bench.driver.host.rejection(of: peer, processRun: Self.revertedRun)
+        bench.settle()
+        #expect(!bench.engine.withholdsVotes(from: peer))
+        if isIncoming {
+            bench.driver.host.accepted(peer, processRun: Self.revertedRun)
+        } else {
+            bench.driver.host.reached(peer, processRun: Self.revertedRun)
+        }
+        bench.settle()
+        #expect(bench.engine.withholdsVotes(from: peer))
+    }
+
+    @Test("Further restarts of a peer that was rolled back do not end the doubt (M10)")
+    func restartsAgain() throws {
+        let bench = try Self.remembering([2])
+        bench.driver.host.reached(TestEngine.member(2), processRun: ProcessRun(startCounter: 9, nonce: 3, term: 1))
+        bench.settle()
+        #expect(bench.engine.withholdsVotes(from: TestEngine.member(2)))
+    }
+
+    @Test("A peer that was rolled back gets no vote, and a rejection says whether it lacks committed entries (M10)")
+    func getsNoVote() throws {
+        #expect(Self.grants(try Self.doubting([])) == [true, true])
+        var node = try Self.doubting([2])
+        #expect(Self.grants(node) == [false, false])
+        let request = VoteRequest(term: 2, round: 1, isPreVote: true, last: TestEngine.id(1, 1))
+        #expect(node.receive(.voteRequest(request)).voteReplies.map(\.lacksCommittedEntries) == [true])
+    }
+
+    @Test("The vote of a peer that was rolled back does not count (M10)", arguments: [2, 3] as [UInt64])
+    func voteDoesNotCount(voter: UInt64) throws {
+        var node = try Self.doubting([2])
+        var peer = try TestEngine(voter)
+        let preVote = try #require(node.deadline().contents.last)
+        node.receive(try #require(peer.receive(preVote, from: 1).contents.first), from: voter)
+        #expect(node.engine.role == (voter == 2 ? .preCandidate : .candidate))
+    }
+
+    @Test(
+        "No vote is withheld if the other voters are no quorum (M10)",
+        arguments: [([1, 2], [2]), ([1, 2, 3], [2, 3])] as [([UInt64], [UInt64])])
+    func indispensable(voters: [UInt64], reverted: [UInt64]) throws {
+        #expect(Self.grants(try Self.doubting(reverted, in: TestEngine.membership(voters))) == [true, true])
+    }
+
+    @Test(
+        "The doubt ends with a report that the peer stores, unless the run before the rollback may have made it (M10)",
+        arguments: [false, true], [false, true])
+    func doubtEnds(stores: Bool, isAfterRollback: Bool) throws {
+        let bench = try Self.remembering([2])
+        let before = bench.environment.now()
+        bench.ring()
+        bench.settle()
+        let now = bench.environment.now()
+        var report = StandingReport(sent: .init(start: 7, time: now), standing: Standing(of: 2, stores: stores))
+        report.echo = StandingReport.Stamp(start: bench.engine.startID, time: isAfterRollback ? now : before)
+        bench.receive(.standing(report), from: 2)
+        bench.settle()
+        #expect(bench.engine.withholdsVotes(from: TestEngine.member(2)) == !(stores && isAfterRollback))
+    }
+
+    // MARK: A node that takes itself for the only voter
+
+    /// Returns whether node 1 takes a new incarnation when node 2 rejects it.
+    private static func believesRejection(
+        in membership: Membership, canReadmit: Bool = true, _ options: RaftOptions = RaftOptions()
+    ) throws -> Bool {
         let bench = try DriverBench(membership, options: options)
-        bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
-        bench.driver.host.rejectedAsAmnesiac(by: 2, AmnesiaClaim("older", canReadmit: true))
+        bench.driver.host.rejectedAsAmnesiac(by: 2, AmnesiaClaim("older", canReadmit: canReadmit))
         bench.settle()
         let incarnation = try durableState(of: bench).member.incarnation
         return bench.failures.errors.map(\.code) == [.amnesiac] && incarnation > TestEngine.member(1).incarnation
     }
 
     @Test(
-        "A rejection by a member that can add the node again counts, whatever the node's configuration says (M10, N6)",
-        arguments: [
-            TestEngine.three, Membership(), TestEngine.membership([1, 2]), TestEngine.membership([1], learners: [2]),
-            TestEngine.membership([1, 3, 4]),
-        ])
-    func rejectedBesideLeader(membership: Membership) throws { #expect(try Self.believesRejection(in: membership)) }
+        "The only voter believes a rejection by a cluster that can add it again, also of an unknown node (M10, N6)",
+        arguments: [TestEngine.membership([1]), TestEngine.membership([1], learners: [2])], [false, true])
+    func rejectedBesideLeader(membership: Membership, canReadmit: Bool) throws {
+        #expect(try Self.believesRejection(in: membership, canReadmit: canReadmit) == canReadmit)
+    }
+
+    @Test("No other node believes a rejection, because no correct peer sends it one (M10, N6)")
+    func wrongRejection() throws { #expect(try !Self.believesRejection(in: TestEngine.three)) }
 
     @Test("An incarnation that was replaced is not rejected, so that the leader can tell it (M10, M11)")
     func replacedIncarnation() throws {
@@ -211,32 +332,18 @@ struct RollbackTests {
         let next = Member(id: 4, incarnation: former.incarnation.next(random: 1))
         let membership = try #require(TestEngine.membership([1, 2, 3], learners: [4]).replacing(next))
         let bench = try DriverBench(membership)
-        bench.driver.host.reached(former, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
-        let older = ProcessRun(startCounter: 3, nonce: 2, term: 1)
-        #expect(bench.driver.host.rejection(of: former, processRun: older) == nil)
-    }
-
-    /// Returns the answer of node 1 to node 2, which repeats a start counter.
-    private static func claim(in membership: Membership, hasLeader: Bool, _ options: RaftOptions = RaftOptions()) throws
-        -> AmnesiaClaim?
-    {
-        let bench = try DriverBench(membership, options: options)
-        let peer = TestEngine.member(2)
-        bench.driver.host.reached(peer, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
-        if hasLeader { bench.hear() }
-        return bench.driver.host.rejection(of: peer, processRun: ProcessRun(startCounter: 4, nonce: 2, term: 1))
+        bench.driver.host.reached(former, processRun: Self.laterRun)
+        #expect(bench.driver.host.rejection(of: former, processRun: Self.revertedSoleVoter) == nil)
     }
 
     @Test(
         "A node says in a rejection whether its cluster can add the member again (M10, N6)", arguments: [false, true])
     func claims(hasLeader: Bool) throws {
-        #expect(try Self.claim(in: TestEngine.three, hasLeader: hasLeader)?.canReadmit == hasLeader)
-    }
-
-    @Test("A rolled-back voter is accepted if the others are no quorum without it (M10)", arguments: [false, true])
-    func indispensable(hasLeader: Bool) throws {
-        #expect(try Self.claim(in: TestEngine.membership([1, 2]), hasLeader: hasLeader) == nil)
-        #expect(try Self.claim(in: TestEngine.membership([2, 3], learners: [1]), hasLeader: hasLeader) == nil)
+        let bench = try DriverBench(TestEngine.three)
+        bench.driver.host.reached(TestEngine.member(2), processRun: Self.laterRun)
+        if hasLeader { bench.hear() }
+        let claim = bench.driver.host.rejection(of: TestEngine.member(2), processRun: Self.revertedSoleVoter)
+        #expect(claim?.canReadmit == hasLeader)
     }
 
     @Test(
@@ -252,10 +359,10 @@ struct RollbackTests {
 
     @Test("A node knows that a member runs for as long as handshakes with it are rejected (M10)")
     func recentRejections() throws {
-        let bench = try DriverBench(TestEngine.three)
+        let bench = try DriverBench(TestEngine.membership([1], learners: [2, 3]))
         let host = bench.driver.host
-        host.reached(TestEngine.member(2), processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
-        _ = host.rejection(of: TestEngine.member(2), processRun: ProcessRun(startCounter: 3, nonce: 2, term: 1))
+        host.reached(TestEngine.member(2), processRun: Self.laterRun)
+        _ = host.rejection(of: TestEngine.member(2), processRun: Self.revertedSoleVoter)
         host.rejectedAsAmnesiac(by: 3, AmnesiaClaim("older"))
         bench.settle()
         let now = bench.environment.now()
@@ -264,6 +371,8 @@ struct RollbackTests {
         #expect(host.recentRejections(bench.engine, at: now + 6_000_000_000).of.isEmpty)
         #expect(host.recentRejections(bench.engine, at: now + 6_000_000_000).by.isEmpty)
     }
+
+    // MARK: Candidates that lack committed entries
 
     /// Returns whether node 1 leads with the vote of node 2, after node 3 has denied its pre-vote.
     /// - Parameter commit: The commit index of node 3, whose log is one entry longer than that of node 1.
@@ -296,8 +405,10 @@ struct RollbackTests {
     private static let rules: [RuleCheck] = [
         (.electOlderCopy, { try !winsElection(against: 3, isLate: true, $0) }),
         (.giveUpVoteForLaterRun, { try keepsVoteAfterLaterRun(voters: 3, $0) }),
-        (.rejectIndispensableVoter, { try claim(in: TestEngine.membership([1, 2]), hasLeader: false, $0) == nil }),
-        (.trustRolledBackConfiguration, { try believesRejection(in: TestEngine.membership([1, 2]), $0) }),
+        (.rejectRolledBackPeer, { try acceptsRevertedPeer($0) }),
+        (.forgetLaterRuns, { try grants(doubting([2], $0)) == [false, false] }),
+        (.doubtIndispensableVoter, { try grants(doubting([2, 3], $0)) == [true, true] }),
+        (.trustRolledBackConfiguration, { try believesRejection(in: TestEngine.membership([1]), $0) }),
     ]
 
     @Test("The tests notice a rule by which a rollback costs the quorum or a member (M10)", arguments: rules.indices)

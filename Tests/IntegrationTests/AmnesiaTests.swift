@@ -30,15 +30,16 @@ extension RealProcesses {
             try cluster.moveData("copy", to: "\(victim)")
 
             try cluster.start(victim)
-            #expect(try await cluster.process(victim).waitForExit() == 70)
-            let words = cluster.log(of: victim)
-            #expect(
-                words.contains("raft.node.outdated") && words.contains("another process had the same start number"),
-                "\(words)")
-            #expect(others.contains { cluster.log(of: $0).contains("raft.peer.amnesiac") })
-            // A service manager would restart the node in the same way.
-            try cluster.start(victim)
-            try await cluster.wait(for: victim, "votes again") { $0.membership.isVoter($0.member) }
+            _ = try await poll("node \(victim) votes and stores again") { () -> Bool? in
+                // It exits if the leader is still the one to which it has acknowledged the lost entries.
+                if let code = try cluster.process(victim).exitCode {
+                    #expect(code == 70)
+                    try cluster.start(victim)
+                }
+                guard let status = try await cluster.status(of: victim) else { return nil }
+                return status.membership.isVoter(status.member) && status.standing.stores ? true : nil
+            }
+            #expect(others.contains { cluster.log(of: $0).contains("another process had the same start number") })
             try await cluster.wait(for: victim, toCatchUpWith: leader)
             _ = try await client.put("third", "1")
             #expect(try await client.list("first/").count == 10)

@@ -155,12 +155,13 @@ struct DiagnosisTests {
         ]
     }
 
-    @Test("A node that is rejected as rolled back says so, and does not offer its own data for a recovery (M10)")
+    @Test("A withheld vote explains why two running voters elect nobody, and that node is no survivor (M10)")
     func rolledBack() throws {
-        let cluster = try SampleCluster(voters: [1, 2]).killing(1).with(2) { $0?.status.mayHaveLostData = true }
+        let cluster = try SampleCluster().killing(1).with(2) { $0?.withholdsVotesFrom = [3] }
         let diagnosis = Diagnosis(cluster.view())
-        #expect(diagnosis.problems.contains { $0.kind == .lostData && $0.node == 2 })
-        #expect(diagnosis.lastResort?.command == nil)
+        #expect(diagnosis.problems.map(\.kind) == [.noQuorum, .unreachable, .lostData])
+        #expect(diagnosis.problems.last?.message.hasSuffix("so it exchanges no votes with node 2") == true)
+        #expect(diagnosis.lastResort?.command?.hasSuffix("FILE --survivor 2") == true)
     }
 
     @Test("Neither side of a rejected handshake is told to start the other one (M10)", arguments: [false, true])

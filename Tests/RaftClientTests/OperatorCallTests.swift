@@ -109,7 +109,7 @@ struct OperatorCallTests {
                 "commit":{"count":6,"last":11,"longest":12,"recent":11000,"total":66},\
                 "read":{"count":7,"last":8,"longest":13,"recent":8000,"total":70},\
                 "write":{"count":5,"last":9,"longest":20,"recent":9000,"total":50}},\
-                "leader":{"clientAddresses":["unix:c"],"id":1},"lease":140000000,"mayHaveLostData":false,\
+                "leader":{"clientAddresses":["unix:c"],"id":1},"lease":140000000,\
                 "member":{"id":1,"incarnation":10},\
                 "membership":\(Self.membership),"membershipID":{"index":9,"term":2},"namesakes":[],"openSessions":3,\
                 "outdatedMembers":[],"peers":[{"id":2,"inflightEntries":2,"matchIndex":8,"roundTrip":250000,\

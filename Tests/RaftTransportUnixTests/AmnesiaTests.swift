@@ -23,6 +23,7 @@ struct AmnesiaTests {
         two.meet([1: directory.socket("one")])
         #expect(await two.isConnected(to: one))
         #expect(await eventually { one.recorder.peerRuns.contains(Self.now) })
+        #expect(await eventually { one.recorder.accepted[two.member] == Self.now })
         #expect(two.recorder.peerRuns == [.unknown])
         await one.stop()
         await two.stop()

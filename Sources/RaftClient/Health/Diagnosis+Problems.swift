@@ -53,7 +53,15 @@ extension Diagnosis {
                 run: deployment.start.command ?? Problem.watch)
             return found
         }
-        if row.hasLostData {
+        if !row.doubters.isEmpty {
+            let doubters = "node\(row.doubters.count == 1 ? "" : "s") \(Self.list(row.doubters))"
+            add(
+                .lostData, .warning,
+                saying: "the data of node \(id) is older than it was, so it exchanges no votes with \(doubters)",
+                advice: "it votes again when it has caught up from a leader, so start the other voters. Restart "
+                    + "\(doubters) only if node \(id) has its latest data again, or acknowledged writes may be lost",
+                run: Problem.watch)
+        } else if row.hasLostData {
             add(
                 .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
                 advice: "check that its disk is mounted; if its latest data still exists, stop it, and put that back. "

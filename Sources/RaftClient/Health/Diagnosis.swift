@@ -31,6 +31,8 @@ package struct Diagnosis: Sendable {
         package let lag: Int?
         /// Whether it lacks data that it had acknowledged, so that it does not count for a quorum (rule M10).
         let hasLostData: Bool
+        /// The members that exchange no votes with it, because they remember a later run of it (rule M10).
+        let doubters: [NodeID]
         /// A member that cannot connect to it at its recorded address; nil if there is none.
         let unreachableFrom: NodeID?
 
@@ -122,11 +124,12 @@ package struct Diagnosis: Sendable {
         let role: RaftRole = id == leader ? .leader : !votes ? .learner : isCandidate ? .candidate : .follower
         let isOtherIncarnation = report.map { $0.status.member != record.member && !knowsLaterMembers($0) } ?? false
         let standing = assessment.standings.first { $0.node == id } ?? report?.status.standing ?? Standing(of: id)
+        let doubters = view.reports.filter { $0.withholdsVotesFrom?.contains(id) == true }.map(\.status.node).sorted()
         return Row(
             record: record, role: role, votes: votes, state: state, standing: standing, silence: silence,
             report: report,
             lag: report.map { max(0, committed - $0.status.appliedIndex) },
-            hasLostData: peer?.state == "suspect" || isOtherIncarnation || report?.status.mayHaveLostData == true,
+            hasLostData: peer?.state == "suspect" || isOtherIncarnation || !doubters.isEmpty, doubters: doubters,
             unreachableFrom: view.reports.first { $0.status.unreachableMembers.contains(id) }?.status.node)
     }
 

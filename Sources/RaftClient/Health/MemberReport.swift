@@ -51,6 +51,8 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var openGateways: [String]?
     /// The members that it has lost contact with, and the time since their last message.
     @Silences package var lost: [NodeID: Duration] = [:]
+    /// The voters with which it exchanges no votes, because they were rolled back (rule M10); nil if there is none.
+    package var withholdsVotesFrom: [NodeID]?
     /// The members that run, but that it rejects as rolled back (rule M10); nil if there is none.
     package var rejects: [NodeID]?
     /// The members that run, but reject it as rolled back; nil if there is none.

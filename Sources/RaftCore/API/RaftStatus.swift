@@ -62,8 +62,6 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var isMembershipCommitted = false
     /// The other members as this leader sees them; empty on other nodes.
     public var peers: [Peer] = []
-    /// Whether the node takes no part, because a member has seen it with later data and no other accepts it (rule M10).
-    package var mayHaveLostData = false
     /// Members that are connected but cannot be reached at their recorded addresses.
     ///
     /// These addresses are needed when the nodes that such a member connects to are down. The leader corrects them if

@@ -8,6 +8,15 @@ extension Driver {
         reviewHealth()
     }
 
+    /// Records the report of a peer, and tells the engine what it waits for.
+    @inline(never)
+    func receive(_ report: StandingReport, from sender: Member) {
+        health.receive(report, from: sender, &engine, at: now)
+        if engine.knownPeers.doubts(sender), let time = health.proofOfStoring(by: sender, at: now) {
+            step(.peerStores(sender, reportedAfter: time))
+        }
+    }
+
     /// Brings this node's standing and its assessment of the cluster up to date, and sends the reports that are due.
     func reviewHealth() {
         let obstacle = calls.forwarder.permit.lastingObstacle(&engine)

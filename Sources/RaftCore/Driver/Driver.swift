@@ -244,7 +244,7 @@ package final class Driver: Job, @unchecked Sendable {
         guard host.admits(envelope, &engine, at: now) else { return }
         switch envelope.message {
         case .forwardedCommands, .commandsRejected: return receiveForwarding(envelope)
-        case .standing(let report): return health.receive(report, from: envelope.from, &engine, at: now)
+        case .standing(let report): return receive(report, from: envelope.from)
         case .installSnapshot: return receiveSnapshot(envelope)
         case .heartbeat(let heartbeat): return receive(heartbeat, in: envelope)
         default: break

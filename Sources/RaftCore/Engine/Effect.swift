@@ -137,6 +137,7 @@ package enum EngineEvent: Hashable, Sendable {
     case conflict(NodeID, LogIndex)
     case truncated(after: LogIndex, lost: Int)
     case peerSuspect(NodeID, LogIndex)
+    case peerRolledBack(NodeID, evidence: String)
     case logCorrupt(CorruptTail)
     case logRepaired(LogIndex)
     case peerCorrupt(NodeID, LogIndex)

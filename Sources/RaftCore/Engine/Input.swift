@@ -121,8 +121,10 @@ package enum Input: Sendable {
     case namesakesChanged([Namesake])
     /// A connection attempt to this node failed. The text gives the reason.
     case unreachable(NodeID, String)
-    /// Whether this node may have lost data: one member says so, and no other member has accepted this node.
-    case dataLossSuspected(Bool)
+    /// This member has connected with a run that cannot follow the one that this node remembers (rule M10).
+    indirect case peerRolledBack(Member, evidence: String)
+    /// This member says that it stores (rule H1), in a report that it has made after this time by this node's clock.
+    case peerStores(Member, reportedAfter: Instant)
     /// A message of this term arrived that only a newer release can read (rule L13).
     indirect case futureMessage(NodeID, Term, String)
     /// The time in `RaftEngine.nextDeadline` has come.

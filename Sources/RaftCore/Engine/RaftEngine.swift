@@ -203,7 +203,8 @@ package struct RaftEngine: Hashable, Sendable {
             requestLeaderTransfer(id, to: target, givesUp: givesUp, because: reason)
         case .connected(let member): connected(member)
         case .reached(let member, let versions, let isEmpty): reached(member, knowing: versions, isEmpty: isEmpty)
-        case .dataLossSuspected(let mayHaveLostData): setMayHaveLostData(mayHaveLostData)
+        case .peerRolledBack(let peer, let evidence): recordRollback(of: peer, evidence: evidence)
+        case .peerStores(let peer, let time): knownPeers.endDoubt(about: peer, raisedBefore: time)
         case .disconnected(let id):
             knownPeers.forgetVersions(of: id)
             joining.discardAnswer(of: id)

@@ -119,6 +119,11 @@ final class HealthTracker {
         }
     }
 
+    /// Returns a time by this node's clock after which a peer has said that it stores; nil if it does not say so now.
+    func proofOfStoring(by peer: Member, at now: Instant) -> Instant? {
+        recentContact(with: peer, at: now).flatMap { $0.report.standing.stores ? $0.madeAfter : nil }
+    }
+
     /// Returns the last contact with a peer, if its report is known to be younger than the deadline.
     private func recentContact(with peer: Member, at now: Instant) -> Contact? {
         guard let contact = contacts[peer.id], contact.member == peer, let time = contact.madeAfter else { return nil }
@@ -249,7 +254,7 @@ final class HealthTracker {
 
     private func isParticipating(_ engine: inout RaftEngine) -> Bool {
         let hasLeft = engine.isRemoved && engine.role != .leader
-        return !engine.hasFailed && !engine.mayHaveLostData && !engine.isRestorePending && !hasLeft
+        return !engine.hasFailed && !engine.isRestorePending && !hasLeft
     }
 
     /// Returns the standings that this leader's peers have recently reported.

@@ -20,7 +20,12 @@ package final class NodeHost: @unchecked Sendable {
     @exclusivity(unchecked) private(set) var directory: PeerDirectory
     @exclusivity(unchecked) private(set) var addresses: AddressRepair
     @exclusivity(unchecked) private var namesakeSearch: NamesakeSearch
-    @exclusivity(unchecked) private var handshakes: HandshakeResults
+    /// The hard state that was on disk when the node started.
+    private let recoveredHardState: HardState
+    /// The values that `runs` has got last. They spare each iteration its lock.
+    @exclusivity(unchecked) private var shown: (term: Term, hasLeader: Bool)
+    /// The time at which each member has last rejected this node as rolled back.
+    @exclusivity(unchecked) private var rejectionsByPeers: [NodeID: Instant] = [:]
     @exclusivity(unchecked) private var reportReceiver: (@Sendable (NodeID, [UInt8]) -> Void)?
 
     init(
@@ -38,7 +43,8 @@ package final class NodeHost: @unchecked Sendable {
         addresses = AddressRepair(
             transport: transport, mailbox: mailbox, queue: environment.driverQueue, tracer: startup.tracer)
         namesakeSearch = NamesakeSearch(transport: transport, mailbox: mailbox, queue: environment.driverQueue)
-        handshakes = HandshakeResults(engine.hard)
+        recoveredHardState = engine.hard
+        shown = (engine.term, false)
         var run = ProcessRun(
             startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
             versions: engine.knownVersions, directory: storage.place?.identity() ?? 0)
@@ -92,12 +98,12 @@ package final class NodeHost: @unchecked Sendable {
     /// Does the periodic work of storage, and updates what handshakes show. A new term must be durable first.
     func endIteration(_ engine: inout RaftEngine, at now: Instant) {
         if now >= storage.nextWatch { storage.watchDataIfDue(at: now, snapshot: engine.snapshots.newest?.id) }
-        if handshakes.hasLeader != (engine.leader != nil) {
-            handshakes.hasLeader.toggle()
-            runs.show(hasLeader: handshakes.hasLeader)
+        if shown.hasLeader != (engine.leader != nil) {
+            shown.hasLeader.toggle()
+            runs.show(hasLeader: shown.hasLeader)
         }
-        guard engine.term != handshakes.term, !engine.log.isHardStatePending else { return }
-        handshakes.term = engine.term
+        guard engine.term != shown.term, !engine.log.isHardStatePending else { return }
+        shown.term = engine.term
         runs.reached(engine.term)
     }
 
@@ -118,8 +124,7 @@ package final class NodeHost: @unchecked Sendable {
         case .disconnected(let id):
             directory.disconnected(id, isMember: engine.membership.slot(of: id) != nil)
             addresses.disconnected(id)
-        case .handshakeAnswered(let peer, let rejection):
-            return try handleHandshakeResult(from: peer, rejection: rejection, engine, at: now)
+        case .rejected(let peer, let claim): try handleRejection(by: peer, claim, engine, at: now)
         case .dialled(let id, let address): addresses.dialled(id, at: address, engine, now: now)
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
@@ -188,27 +193,23 @@ package final class NodeHost: @unchecked Sendable {
 
     // MARK: Lost data
 
-    /// Handles a member's response to this node's handshake. The member may remember a later state of this node than
-    /// the node has on disk (rule M10).
+    /// Handles a peer's claim that it remembers a later run of this node, which has started as the only voter (rule
+    /// M10).
     ///
-    /// A single rejection may be wrong (rule N6). So this node does not participate until another member has accepted
-    /// it. It gives up its incarnation when two members object, or one whose cluster works and can add it again. That
-    /// claim is not checked against this node's configuration, which was rolled back with its data: a leader that
-    /// rejects this node would never send it the current one.
-    private func handleHandshakeResult(
-        from peer: NodeID, rejection: AmnesiaClaim?, _ engine: RaftEngine, at now: Instant
-    )
-        throws(NodeFailure) -> Input?
+    /// This node gives up its incarnation if the peer's cluster works and can add it again. That claim is not checked
+    /// against this node's configuration, which was rolled back with its data: a leader that rejects this node would
+    /// never send it the current one. No other node is ever rejected, so to such a node the claim is wrong (rule N6).
+    private func handleRejection(by peer: NodeID, _ claim: AmnesiaClaim, _ engine: RaftEngine, at now: Instant)
+        throws(NodeFailure)
     {
-        let canReadmit = rejection?.canReadmit == true
-        guard !engine.hasFailed, canReadmit || engine.acceptsAmnesiaClaim(by: peer) else { return nil }
-        handshakes.record(peer, rejects: rejection != nil, at: now)
-        if let rejection, canReadmit || handshakes.rejectingPeerCount > 1 {
+        guard runs.own.isSoleVoter, !engine.hasFailed else { return }
+        if claim.canReadmit {
             throw giveUpIncarnation(
-                because: "node \(peer) rejects this node: “\(rejection.reason)”", above: engine.member.incarnation)
+                because: "node \(peer) rejects this node: “\(claim.reason)”", above: engine.member.incarnation)
         }
-        return handshakes.mayHaveLostData == engine.mayHaveLostData
-            ? nil : .dataLossSuspected(handshakes.mayHaveLostData)
+        if engine.membership.slot(of: peer) != nil {
+            rejectionsByPeers[peer] = now
+        }
     }
 
     /// Returns the members that run, but that this node rejects as rolled back, and those that reject this node.
@@ -217,17 +218,14 @@ package final class NodeHost: @unchecked Sendable {
     func recentRejections(_ engine: RaftEngine, at now: Instant) -> (of: [NodeID], by: [NodeID]) {
         func isRecent(_ time: Instant?) -> Bool { time.map { now < $0 + 5_000_000_000 } ?? false }
         let ids = engine.membership.members.map(\.member.id)
-        return (
-            ids.filter { isRecent(runs.lastRejection(of: $0)) },
-            ids.filter { isRecent(handshakes.lastRejection(by: $0)) }
-        )
+        return (ids.filter { isRecent(runs.lastRejection(of: $0)) }, ids.filter { isRecent(rejectionsByPeers[$0]) })
     }
 
     /// Writes a new incarnation for the next start, and returns the failure with which this process must stop.
     func giveUpIncarnation(because evidence: String, above highest: Incarnation) -> NodeFailure {
         // Two nodes may run on copies of this data. Their nonces differ, and so do their next incarnations.
         let incarnation = highest.next(random: runs.own.nonce)
-        storage.writeLast(recovered: handshakes.recoveredHardState) { $0.beginNewIncarnation(as: incarnation) }
+        storage.writeLast(recovered: recoveredHardState) { $0.beginNewIncarnation(as: incarnation) }
         return NodeFailure(
             "\(evidence); \(NodeMark.consequence); after a restart, it joins as a learner with incarnation "
                 + "\(incarnation)",
@@ -244,7 +242,7 @@ package final class NodeHost: @unchecked Sendable {
         let evidence =
             "the data is older than it was: this is start \(engine.hard.startCounter), and the cluster has commands "
             + "that another process of this node forwarded in start \(run.startCounter)"
-        storage.writeLast(recovered: handshakes.recoveredHardState) { $0.startCounter = run.startCounter }
+        storage.writeLast(recovered: recoveredHardState) { $0.startCounter = run.startCounter }
         return NodeFailure(
             "\(evidence); it has caught up, and continues as the same member after a restart",
             as: .nodeOutdated, code: .amnesiac, cause: .amnesiac)
@@ -281,13 +279,18 @@ extension NodeHost: TransportReceiver {
     /// Returns the last run of `member` that this node has seen.
     package func lastSeen(of member: Member) -> ProcessRun? { runs.lastSeen(of: member) }
 
+    package func accepted(_ member: Member, processRun: ProcessRun) {
+        guard let evidence = runs.evidenceOfRollback(of: member, in: processRun) else { return }
+        mailbox.post(.input(.peerRolledBack(member, evidence: evidence)))
+    }
+
     package func reached(_ member: Member, processRun: ProcessRun) {
+        accepted(member, processRun: processRun)
         runs.remember(member, processRun)
-        mailbox.post(.peer(.handshakeAnswered(by: member.id, rejection: nil)))
         mailbox.post(.input(.reached(member, processRun.versions, isEmpty: processRun.term == .zero)))
     }
 
     package func rejectedAsAmnesiac(by peer: NodeID, _ claim: AmnesiaClaim) {
-        mailbox.post(.peer(.handshakeAnswered(by: peer, rejection: claim)))
+        mailbox.post(.peer(.rejected(by: peer, claim)))
     }
 }

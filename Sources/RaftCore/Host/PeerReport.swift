@@ -5,8 +5,8 @@ enum PeerReport: Sendable {
     /// A member has connected to this node.
     case connected(NodeID, clientAddresses: [String])
     case disconnected(NodeID)
-    /// A member has responded to this node's handshake. It accepts this node unless the response has a rejection.
-    case handshakeAnswered(by: NodeID, rejection: AmnesiaClaim?)
+    /// A node has rejected this node's handshake, because it remembers a later run.
+    case rejected(by: NodeID, AmnesiaClaim)
     /// The transport has reached a member at this address; nil if none of its addresses leads to it.
     case dialled(NodeID, at: String?)
     /// The member addresses in this node's settings.

@@ -33,17 +33,6 @@ final class PeerRuns: Sendable {
         }
     }
 
-    /// Returns whether `member` is a voter without which the others are no quorum.
-    ///
-    /// Nobody could add such a voter again, so a rejection would stop the cluster for good. It may keep its vote: each
-    /// quorum includes another voter, which has all committed entries and remembers its own votes.
-    private func isIndispensable(_ member: Member) -> Bool {
-        state.withLock { state in
-            guard let slot = state.membership.slot(of: member) else { return false }
-            return !state.membership.quorum.isSatisfied { $0 != slot }
-        }
-    }
-
     /// Returns whether the configuration knows a later incarnation of `member`, which then counts in no quorum.
     ///
     /// The leader needs a connection to tell it so (rule M11). It would ignore a rejection by a node that joined later.
@@ -66,9 +55,9 @@ final class PeerRuns: Sendable {
     /// Returns the time at which this node last rejected a node; nil if it never has.
     func lastRejection(of id: NodeID) -> Instant? { state.withLock { $0.rejections[id] } }
 
-    /// Records a run of `member`, which was reached at its address, unless there is a reason to reject the run.
+    /// Records a run of `member`, which was reached at its address.
     func remember(_ member: Member, _ processRun: ProcessRun) {
-        guard processRun.startCounter > 0, rejection(of: member, processRun) == nil else { return }
+        guard processRun.startCounter > 0 else { return }
         state.withLock { state in
             guard let seen = state.seen[member] else {
                 if state.seen.count < Self.capacity { state.seen[member] = processRun }
@@ -79,14 +68,20 @@ final class PeerRuns: Sendable {
         }
     }
 
-    /// Returns the reason to reject `processRun`, which cannot follow the last known run of `member`; nil to accept it.
+    /// Returns the reason to reject a connection of `processRun`; nil to accept it.
+    ///
+    /// A node that takes itself for the only voter leads a term again that it has led before, and its peers could not
+    /// tell the new entries from those that it has lost. Any other node that was rolled back keeps its connections:
+    /// only through them can it learn that it lacks committed entries.
+    func rejection(of member: Member, _ processRun: ProcessRun) -> String? {
+        processRun.isSoleVoter && !isReplaced(member) ? evidenceOfRollback(of: member, in: processRun) : nil
+    }
+
+    /// Returns why `processRun` cannot follow the last known run of `member`; nil if it can.
     ///
     /// Handshakes of the same run may arrive in any order, so their terms are not compared.
-    func rejection(of member: Member, _ processRun: ProcessRun) -> String? {
+    func evidenceOfRollback(of member: Member, in processRun: ProcessRun) -> String? {
         guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
-        // A node that takes itself for the only voter leads a term again that it has led before, whatever the cluster
-        // has become since. Its peers could not tell the new entries from those that it has lost.
-        guard !isReplaced(member), processRun.isSoleVoter || !isIndispensable(member) else { return nil }
         if processRun.nonce == seen.nonce, processRun.startCounter == seen.startCounter { return nil }
         let what = "node \(member.id) shows start \(processRun.startCounter) in term \(processRun.term)"
         if processRun.startCounter < seen.startCounter {
@@ -99,40 +94,5 @@ final class PeerRuns: Sendable {
             return "\(what), and term \(seen.term) was seen before: its data is older than it was"
         }
         return nil
-    }
-}
-
-/// Handshake results from peers, and the term that this node advertises (rules M10, N6).
-struct HandshakeResults {
-    /// The hard state that was on disk when the node started.
-    let recoveredHardState: HardState
-    /// The term that this node advertises in handshakes. It is durable.
-    var term: Term
-    /// The last value that was given to `PeerRuns.show(hasLeader:)`.
-    var hasLeader = false
-    /// Members that have accepted this node.
-    private var accepting: [NodeID] = []
-    /// Members that have answered that this node has lost data, and the time of their last answer.
-    private var rejecting: [(id: NodeID, at: Instant)] = []
-
-    init(_ recovered: HardState) {
-        recoveredHardState = recovered
-        term = recovered.term
-    }
-
-    /// The number of members that object to this node.
-    var rejectingPeerCount: Int { rejecting.count }
-
-    /// Whether this node may have lost data: a member has rejected it, and no member has accepted it.
-    var mayHaveLostData: Bool { !rejecting.isEmpty && accepting.isEmpty }
-
-    /// Returns the time at which `peer` last answered; nil unless that was a rejection.
-    func lastRejection(by peer: NodeID) -> Instant? { rejecting.first { $0.id == peer }?.at }
-
-    /// Keeps the last answer of `peer`.
-    mutating func record(_ peer: NodeID, rejects: Bool, at now: Instant) {
-        accepting.removeAll { $0 == peer }
-        rejecting.removeAll { $0.id == peer }
-        if rejects { rejecting.append((peer, now)) } else { accepting.append(peer) }
     }
 }

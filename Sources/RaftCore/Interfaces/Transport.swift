@@ -149,12 +149,15 @@ package protocol TransportReceiver: AnyObject, Sendable {
 
     /// The present run of this node, for the handshake (rule M10). Default: `unknown`.
     var processRun: ProcessRun { get }
-    /// Returns why `member` cannot be the member that was seen before; nil if it can be (rule M10).
+    /// Returns why this run of `member` must not connect, because it was rolled back; nil if it may (rule M10).
     ///
     /// Called once for each handshake that is otherwise correct. If there is a rejection, the connection is rejected
     /// with this claim. Default: nil.
     func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim?
-    /// Reports which run of a member answers at its address.
+    /// Reports the run of a member whose connection this node has accepted, before any of its messages. Default: does
+    /// nothing.
+    func accepted(_ member: Member, processRun: ProcessRun)
+    /// Reports which run of a member answers at its address, before any of its messages.
     ///
     /// Called only for connections that this node has opened. A node that connects to this one may be wrong about its
     /// own identity, so its handshake is not remembered (rule N6). Default: does nothing.
@@ -170,6 +173,7 @@ extension TransportReceiver {
     package func namesakesChanged(_ namesakes: [Namesake]) {}
     package var processRun: ProcessRun { .unknown }
     package func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? { nil }
+    package func accepted(_ member: Member, processRun: ProcessRun) {}
     package func reached(_ member: Member, processRun: ProcessRun) {}
     package func rejectedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {}
     package func unreachable(_ id: NodeID, _ reason: String) {}

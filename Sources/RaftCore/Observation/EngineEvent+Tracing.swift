@@ -46,6 +46,11 @@ extension EngineEvent {
                 .peerSuspect,
                 "node \(peer) no longer has entry \(index), which it acknowledged: it no longer counts for the quorum",
                 fields: [.peer(peer.rawValue), .index(index.rawValue)])
+        case .peerRolledBack(let peer, let evidence):
+            tracer.error(
+                .peerAmnesiac,
+                "\(evidence); this node exchanges no vote with it until it has caught up, unless the quorum needs it",
+                fields: [.peer(peer.rawValue), .reason(evidence)])
         case .logCorrupt(let tail):
             let snapshot = tail.lostSnapshot > .zero ? "the snapshot at entry \(tail.lostSnapshot) is lost: " : ""
             let what = tail.isReadable ? "may belong to another history of the log" : "cannot be read"

@@ -20,6 +20,8 @@ package struct NodeVitals: Sendable {
     package let silences: [(id: NodeID, time: Duration)]
     /// The members that run, but that this node rejects as rolled back, and those that reject this node (rule M10).
     package let rejections: (of: [NodeID], by: [NodeID])
+    /// The voters with which this node exchanges no votes, because it remembers later runs of them (rule M10).
+    package let withholdsVotesFrom: [NodeID]
 
     init(_ metrics: RaftMetrics, _ engine: RaftEngine, on host: NodeHost, at now: Instant) {
         self.metrics = metrics
@@ -34,6 +36,8 @@ package struct NodeVitals: Sendable {
         snapshotFailure = engine.snapshots.failure
         connected = host.addresses.connected
         rejections = host.recentRejections(engine, at: now)
+        withholdsVotesFrom = engine.membership.members.map(\.member)
+            .filter { engine.membership.isVoter($0) && engine.withholdsVotes(from: $0) }.map(\.id)
         silences = engine.membership.members.map(\.member.id).filter { $0 != host.node }.map {
             ($0, .nanoseconds(host.directory.silence(of: $0, at: now)))
         }

@@ -56,7 +56,6 @@ extension RaftStatus {
             snapshotIndex: engine.snapshots.newest?.last.index ?? .zero, purgedIndex: engine.log.base.index,
             membership: engine.membership, membershipID: engine.effective.id,
             isMembershipCommitted: engine.effective.id == engine.committed.id, peers: peers,
-            mayHaveLostData: engine.mayHaveLostData,
             unreachableMembers: host.addresses.unreachableMembers(engine), namesakes: engine.knownNamesakes,
             pendingRestore: engine.isRestorePending
                 ? PendingRestore(missing: engine.formation?.missing, files: host.files) : nil,

@@ -46,7 +46,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked
     case ignoreSurvivors, hideSurvivor, bootstrapWithoutListening, serveRestoreAtOnce, leaveReturnedWithoutVote
     case moveUnchecked, keepSuspect, ignoreLaterRun, keepEarlierIncarnation
-    case giveUpVoteForLaterRun, rejectIndispensableVoter, trustRolledBackConfiguration, electOlderCopy
+    case giveUpVoteForLaterRun, trustRolledBackConfiguration, electOlderCopy
+    case rejectRolledBackPeer, forgetLaterRuns, doubtIndispensableVoter
     // The autopilot and discovery.
     case promoteBesideSilent, swapRespondingVoter, removeBelowMinimum, promoteUnhealthy, promoteReturned
     case promoteUnlinked, keepUnfitVoter, demoteForSharedFault, lowerTolerance, keepCrowdedZone, forgetReadReplica

@@ -119,11 +119,7 @@ final class ClusterCore: @unchecked Sendable {
     func start(_ node: SimulatedNode) {
         guard node.process == nil else { return }
         guard !mustWaitForRestoredVoters(node) else { return restart(node, after: 100_000_000) }
-        let rememberingPeers = node.corruption == .rolledBackWithMark ? peersThatWouldReject(node) : []
-        // Its word could mislead others, because a single node is not believed (rules M10, N6).
-        if node.corruption == .rolledBackWithMark, rememberingPeers.count < 2 {
-            return restart(node, after: 1_000_000_000)
-        }
+        guard mayStart(node) else { return }
         lastRestart = world.now
         node.starts += 1
         node.fate = .fine
@@ -152,8 +148,6 @@ final class ClusterCore: @unchecked Sendable {
             return
         }
         guard !process.isDead || !options.isStored else { return }
-        // These connections come first.
-        for peer in rememberingPeers { performHandshake(node, peer) }
         connect(node)
     }
 

@@ -25,9 +25,6 @@ extension ClusterCore {
             empty(node)
             if fault.salt % 3 == 0 { node.disk.database = SimulatedDatabase() }
             if fault.kind == .wipeWithMark { removeMark(of: node) }
-        case .rollbackWithMark:
-            rollBackWithMark(node, tries: 100)
-            return
         default:
             // An image that is older than the mark. A loss without any trace cannot be detected (rule M10).
             guard mayLose(node), let old = node.disk.copies.first(where: { isBehindItsMark($0.image, node) }) else {
@@ -119,24 +116,6 @@ extension ClusterCore {
             return properties.isQuorum(of: membership, remains)
                 && (!isPromoted || 2 * voters > membership.voters.count + 1)
         }
-    }
-
-    /// Restores an old copy of both data and mark. Nothing on this node shows the loss, so two peers must remember
-    /// its later state. Without them the loss could not be detected (rules M10, N6), and nothing is done.
-    private func rollBackWithMark(_ node: SimulatedNode, tries: Int) {
-        guard node.corruption == nil, !areFaultsOver, mayLose(node) else { return }
-        for copy in node.disk.copies where copy.image.hardState?.member == node.disk.image.hardState?.member {
-            let rememberingPeers = nodes.filter { $0 !== node && remembers($0, node, beyond: copy.image) }
-            guard rememberingPeers.count > 1 else { continue }
-            crash(node)
-            rollBack(node, to: copy)
-            node.mark.stored = copy.mark
-            node.disk.forgetCopies()
-            node.corruption = .rolledBackWithMark
-            start(node)
-            return
-        }
-        if tries > 0 { world.after(1_000_000_000) { [unowned self] in rollBackWithMark(node, tries: tries - 1) } }
     }
 
     private func isBehindItsMark(_ image: DiskImage, _ node: SimulatedNode) -> Bool {

@@ -43,7 +43,8 @@ extension ClusterCore {
         case .hungMachine: hangMachine(of: fault.salt % 3 == 0 ? leader : node, for: 2 * fault.span)
         case .changeMembership, .transfer, .stepDown: administrate(fault, leader)
         case .snapshot, .compact: askForSnapshot(node, compacts: fault.kind == .compact)
-        case .rot, .wipe, .rollback, .wipeWithMark, .rollbackWithMark: corruptDisk(node, fault)
+        case .rot, .wipe, .rollback, .wipeWithMark: corruptDisk(node, fault)
+        case .rollbackWithMark: revertRememberedVoter(node, fault)
         case .blockedDatabase, .copyFillsDisk, .failingDatabase, .crashInDatabase, .deleteDatabase, .oldDatabase,
             .foreignDatabase, .backup:
             strikeDatabase(fault, fault.salt % 3 == 0 ? leader : node)

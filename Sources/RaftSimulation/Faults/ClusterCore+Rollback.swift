@@ -4,7 +4,7 @@ import RaftMemory
 import RaftTesting
 
 // Volumes that are restored from a snapshot, with data and mark, whether or not a running node remembers more (rule
-// M10). Such a node may take part as its old self, so only rollbacks that break none of its promises are made.
+// M10). Such a node takes part as its old self, so only rollbacks that the cluster promises to survive are made.
 extension ClusterCore {
     private static let second: UInt64 = 1_000_000_000
 
@@ -47,7 +47,7 @@ extension ClusterCore {
         restore(copy, on: node)
     }
 
-    private func restore(_ copy: SimulatedDisk.Copy, on node: SimulatedNode) {
+    func restore(_ copy: SimulatedDisk.Copy, on node: SimulatedNode) {
         world.trace.record(world.now, .fault("the volume of node \(node.id) is restored"))
         node.disk.restore(copy)
         node.disk.forgetCopies()
@@ -107,8 +107,81 @@ extension ClusterCore {
         return nodes.contains { other in
             guard membership.slot(of: other.id) != nil, let driver = other.process?.driver else { return false }
             return driver.host.rejection(of: member, processRun: run) != nil
+                || driver.engine.withholdsVotes(from: member)
                 || driver.engine.progress.contains { $0.member == member && $0.isSuspect }
         }
+    }
+
+    // MARK: A voter that its peers remember
+
+    /// Takes a snapshot of a follower's volume, restarts the follower, and restores the snapshot after it has
+    /// acknowledged further entries. Often another voter has missed these, and the leader is then partitioned, so that
+    /// only withheld votes keep the two from electing each other.
+    func revertRememberedVoter(_ chosen: SimulatedNode, _ fault: PlannedFault, tries: Int = 20) {
+        var random = SeededRandom(seed: fault.salt, of: .administrator)
+        let membership = properties.committedConfiguration.membership
+        let followers = nodes.filter { membership.isVoter($0.id) && !$0.isLeader }
+        guard !areFaultsOver, tries > 0 else { return }
+        func retry() {
+            world.after(Self.second) { [unowned self] in revertRememberedVoter(chosen, fault, tries: tries - 1) }
+        }
+        guard followers.count > 1, followers.allSatisfy(\.isWorking), let leader = nodes.first(where: \.isLeader),
+            isIntact(membership)
+        else { return retry() }
+        let node = followers.first { $0 === chosen } ?? random.pick(followers)
+        let copy = node.disk.makeCopy(mark: node.mark.stored)
+        let laggards = random.chance(700) ? followers.filter { $0 !== node }.suffix(followers.count / 2) : []
+        crash(node, restartAfter: Self.second / 100)
+        world.after(Self.second / 4) { [unowned self] in
+            guard !areFaultsOver else { return }
+            for laggard in laggards { cutBothWays(leader.index, laggard.index) }
+            if let process = leader.process { write(process) { _ in } }
+            endNetworkFault(after: Self.second + fault.span)
+        }
+        world.after(Self.second / 3) { [unowned self] in
+            guard !areFaultsOver, isIntact(membership), hasQuorumWithout(node) else { return retry() }
+            crash(node, restartAfter: Self.second / 100)
+            // With an earlier term it could follow a leader that was deposed, and seem to have caught up.
+            guard let then = copy.image.hardState, let now = node.disk.image.hardState, then.member == now.member,
+                then.term == now.term, then.votedFor == now.votedFor,
+                copy.image.membership?.voters == membership.voters, isRemembered(then, by: membership)
+            else { return retry() }
+            node.lastBeforeRollback = node.disk.image.last
+            world.coverage.add(.restoredBehindAcknowledged)
+            restore(copy, on: node)
+            if !laggards.isEmpty { isolate(leader) }
+        }
+    }
+
+    /// Returns whether all other voters withhold their votes from a node, or will when it starts with this hard state.
+    private func isRemembered(_ hard: HardState, by membership: Membership) -> Bool {
+        nodes.allSatisfy { peer in
+            guard peer.id != hard.member.id, membership.isVoter(peer.id) else { return true }
+            guard let driver = peer.process?.driver else { return false }
+            return driver.engine.withholdsVotes(from: hard.member)
+                || driver.host.lastSeen(of: hard.member)?.startCounter ?? 0 > hard.startCounter
+        }
+    }
+
+    /// Replaces the host of a reverted voter before its peers lose the memory that protects its acknowledged entries:
+    /// one of them restarts, or the voter's start counter passes the one that they remember. That is the documented
+    /// limit.
+    /// - Returns: False if the node that is about to start was replaced, and has been started for that.
+    func mayStart(_ starting: SimulatedNode) -> Bool {
+        for node in nodes {
+            guard let lost = node.lastBeforeRollback else { continue }
+            let hard = node.disk.image.hardState
+            guard let hard, hard.member == node.restoredVolume?.image.hardState?.member, node.disk.image.last < lost
+            else {
+                node.lastBeforeRollback = nil
+                continue
+            }
+            if starting === node, isRemembered(hard, by: properties.committedConfiguration.membership) { continue }
+            node.lastBeforeRollback = nil
+            crash(node)
+            replaceHost(of: node)
+        }
+        return starting.process == nil
     }
 
     // MARK: All volumes together

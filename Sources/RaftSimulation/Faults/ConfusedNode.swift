@@ -84,7 +84,7 @@ final class ConfusedNode {
         connect(to: node, as: member, of: node.process?.identity?.cluster, run)
     }
 
-    /// Rejects connections, always at the address of the same member. A second one would be believed (rule N6).
+    /// Rejects connections, always at the address of the same member (rule N6).
     private func reject(_ node: SimulatedNode, _ word: Word) {
         var random = SeededRandom(seed: core.seed, of: .confusedNode)
         let other = random.pick(core.nodes)

@@ -25,8 +25,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     // Against the repair of logs: entries rot while the node runs, the process dies during the repair, the disk is
     // full then, or the entries rot that a leader without a quorum appended.
     case rotUnnoticed, rotUnderRepair, rotStranded
-    /// Loss of both data and mark. The peers' memory must detect it; a node without any data is unknown to the
-    /// cluster.
+    /// Loss of both data and mark. A node without any data is unknown to the cluster; from one with older data, its
+    /// peers must withhold their votes.
     case wipeWithMark, rollbackWithMark
     /// A confused node connects (`ConfusedNode`).
     case confusedNode

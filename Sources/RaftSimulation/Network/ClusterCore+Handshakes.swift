@@ -50,24 +50,4 @@ extension ClusterCore {
             process.receiver?.namesakesChanged(namesakes)
         }
     }
-
-    /// Returns the peers that would reject a node at its next start.
-    func peersThatWouldReject(_ node: SimulatedNode) -> [SimulatedNode] {
-        nodes.filter { $0 !== node && remembers($0, node, beyond: node.disk.image) }
-    }
-
-    /// Returns whether `other` would reject a node that starts with this data, and would be believed. It must work, be
-    /// reachable, remember a later state of the node or another run with the same number, and not need its vote.
-    func remembers(_ other: SimulatedNode, _ node: SimulatedNode, beyond image: DiskImage) -> Bool {
-        guard let hard = image.hardState, let cluster = hard.cluster, let process = other.process, other.isWorking,
-            process.identity?.cluster == cluster, other.pausedUntil.map({ $0 <= world.now }) ?? true,
-            network.isOpen(node.index, other.index), network.isOpen(other.index, node.index),
-            let host = process.driver?.host
-        else { return false }
-        let next = ProcessRun(startCounter: hard.startCounter + 1, nonce: 0, term: hard.term)
-        guard host.rejection(of: hard.member, processRun: next) != nil else { return false }
-        // A node believes only members that it knows. A node that is the only voter believes no other node (rule N6).
-        guard let membership = image.membership else { return true }
-        return membership.slot(of: other.id) != nil && (membership.isJoint || membership.voters != [node.id])
-    }
 }

@@ -33,6 +33,9 @@ final class SimulatedNode: @unchecked Sendable {
     var restoredVolume: SimulatedDisk.Copy?
     /// Whether that rollback may still be detected, so that no quorum may depend on this node.
     var isRollbackPending = false
+    /// The end of its log before a rollback against which only the memory of its peers protects; nil once it has
+    /// caught up.
+    var lastBeforeRollback: LogID?
     /// The entry that it must regain after the volumes of several voters were restored; nil if it has.
     var missingAfterRestore: LogID?
     /// The first index that it appended as a leader that was partitioned.
@@ -149,8 +152,6 @@ enum Corruption: String, Sendable {
     // The mark is affected too, so the node cannot know of the loss.
     /// It is now a new node with a new incarnation and without a cluster.
     case emptied
-    /// Its peers detect it.
-    case rolledBackWithMark
 }
 
 /// A voter's promise to vote for no other node (rule R4).

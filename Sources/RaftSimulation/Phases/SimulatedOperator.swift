@@ -23,10 +23,6 @@ struct SimulatedOperator {
             if node.process?.space.isLowOnSpace == true {
                 node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes)
             }
-            if node.corruption == .rolledBackWithMark, !node.isUp, core.peersThatWouldReject(node).count < 2 {
-                // Too few peers could detect its rollback, so it must not start with that data (rule M10).
-                core.replaceHost(of: node)
-            }
         }
         guard let leader, let raft = leader.process?.raft, let engine = leader.process?.driver?.engine else { return }
         if let (node, hasCompacted) = keeping {

@@ -27,11 +27,9 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         if let divergence = replay?.divergence(from: engine, after: input) {
             fail("K5", "node \(process.node.id), after \(input): \(divergence)")
         }
-        // A node whose data and mark were both rolled back is told so at this moment. It must send nothing before and
-        // nothing after.
+        // A node that has given up its incarnation finishes its last step, and sends nothing more.
         let node = process.node
-        let isOver = node.corruption == .rolledBackWithMark || node.disk.image.hardState?.member != engine.member
-        if isOver, node.disk.isFormer(engine.member) { return }
+        if node.disk.image.hardState?.member != engine.member, node.disk.isFormer(engine.member) { return }
         let led = node.seen.role == .leader
         process.cluster.properties.stepped(engine, input, of: node)
         guard engine.role == .leader, !led else { return }

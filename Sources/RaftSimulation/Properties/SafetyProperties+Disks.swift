@@ -135,8 +135,7 @@ extension SafetyProperties {
 
     /// Returns whether a start was rightly refused, because the node is the only voter in its old data (rule M10).
     func isRolledBackToOnlyVoter(_ node: SimulatedNode, _ code: StorageError.Code?) -> Bool {
-        [.rolledBack, .rolledBackWithMark].contains(node.corruption) && node.disk.image.membership?.voters == [node.id]
-            && code == .amnesiac
+        node.corruption == .rolledBack && node.disk.image.membership?.voters == [node.id] && code == .amnesiac
     }
 
     /// Checks that a process stops itself only for a fault that was injected.

@@ -65,7 +65,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case splitUndecided, stateKept
     // Restored volumes, and their outcomes.
     case restoredBesideOthers, restoredWhileDown, restoredEarlierIncarnation, restoredTogether
-    case restoreDetected, restoreUndetected
+    case restoredBehindAcknowledged, restoreDetected, restoreUndetected
     // The effects of other features.
     case autopilotActed, preferredLeader, keyRetried, timerSet
     // Phase 2.

@@ -59,7 +59,7 @@ extension EventKind {
 
     @inlinable package static var peerAmnesiac: EventKind {
         EventKind(
-            "raft.peer.amnesiac", id: "5b4df5a57028511869d1fbaf68a4398c", level: .error, fields: "reason",
-            "A peer has less data than before: its data was rolled back or copied. Its messages are ignored.")
+            "raft.peer.amnesiac", id: "5b4df5a57028511869d1fbaf68a4398c", level: .error, fields: "peer reason",
+            "A peer has less data than before: its data was rolled back or copied. Votes are withheld from it.")
     }
 }

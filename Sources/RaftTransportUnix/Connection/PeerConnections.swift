@@ -358,6 +358,8 @@ final class PeerConnections {
             connectors[id]?.handshakeCompleted(connection)
             receiver?.dialled(id, at: address)
             receiver?.reached(member, processRun: hello.processRun)
+        } else {
+            receiver?.accepted(member, processRun: hello.processRun)
         }
         // A member reconnects only to replace its former connection. And the run that answers at the member's address
         // is the right one.

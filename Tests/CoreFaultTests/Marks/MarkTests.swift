@@ -101,64 +101,20 @@ struct DriverMarkTests {
         #expect(bench.driver.host.processRun.term == 5)
     }
 
-    @Test("A node that two peers reject because of lost data fences itself, and ends its calls (M10)")
+    @Test("The only voter fences itself when a working cluster rejects it because of lost data (M10)")
     func told() throws {
-        let bench = try DriverBench(TestEngine.three)
-        bench.lead()
-        bench.propose(1)
-        bench.settle()
-        for peer in [2, 3] as [NodeID] {
-            bench.driver.host.rejectedAsAmnesiac(
-                by: peer, AmnesiaClaim("node 1 shows start 4 in term 2, and start 6 was seen before"))
-        }
+        let bench = try DriverBench(TestEngine.membership([1]))
+        bench.driver.host.rejectedAsAmnesiac(
+            by: 2, AmnesiaClaim("node 1 shows start 4 in term 2, and start 6 was seen before", canReadmit: true))
         bench.settle()
         let error = try #require(bench.failures.errors.first)
         #expect(error.code == .amnesiac && error.outcome == .unknown && !error.message.contains("\n"))
         #expect(error.message.contains("start 6 was seen before") && error.message.contains("cannot rejoin"))
-        #expect(bench.engine.hasFailed && bench.proposals.errors.map(\.outcome) == [.unknown])
+        #expect(bench.engine.hasFailed)
         _ = bench.transport.drainMessages()
         bench.receive(.heartbeat(Heartbeat(term: 9, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
         bench.settle()
         #expect(bench.transport.drainMessages().isEmpty)
-    }
-
-    @Test("A node that one member rejects because of lost data waits until another member accepts it (M10, N6)")
-    func doubted() throws {
-        let bench = try DriverBench(TestEngine.three)
-        let heartbeat = Message.heartbeat(Heartbeat(term: 5, stream: 1, previous: .zero, leaderCommit: 0, round: 1))
-        bench.driver.host.rejectedAsAmnesiac(by: 2, AmnesiaClaim("older"))
-        bench.settle()
-        _ = bench.transport.drainMessages()
-        bench.receive(heartbeat, from: 3)
-        bench.settle()
-        for _ in 0..<10 {
-            bench.ring()
-            bench.settle()
-        }
-        #expect(bench.transport.drainMessages().isEmpty && bench.engine.term == 1 && bench.failures.errors.isEmpty)
-
-        bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
-        bench.receive(heartbeat, from: 3)
-        bench.settle()
-        #expect(!bench.transport.drainMessages().isEmpty && bench.engine.term == 5)
-        // Repeated rejections by the same member count once.
-        for _ in 0..<3 { bench.driver.host.rejectedAsAmnesiac(by: 2, AmnesiaClaim("older")) }
-        bench.settle()
-        #expect(!bench.engine.mayHaveLostData && bench.failures.errors.isEmpty)
-        bench.driver.host.rejectedAsAmnesiac(by: 3, AmnesiaClaim("older"))
-        bench.settle()
-        #expect(bench.failures.errors.first?.code == .amnesiac)
-    }
-
-    @Test("Rejections by non-members, and of a node that is the only voter, are ignored (M10, N6)")
-    func rejectedByNonMember() throws {
-        let alone = TestEngine.membership([1], learners: [2])
-        for (membership, peer) in [(TestEngine.three, 9), (alone, 2)] as [(Membership, NodeID)] {
-            let bench = try DriverBench(membership)
-            for _ in 0..<2 { bench.driver.host.rejectedAsAmnesiac(by: peer, AmnesiaClaim("older")) }
-            bench.settle()
-            #expect(bench.failures.errors.isEmpty && !bench.engine.mayHaveLostData)
-        }
     }
 
     @Test("A later run in an incoming handshake is not remembered, because any node can send it (M10, N6)")
@@ -167,17 +123,11 @@ struct DriverMarkTests {
         let member = TestEngine.member(2)
         let processRun = ProcessRun(startCounter: 3, nonce: 1, term: 4)
         bench.driver.host.reached(member, processRun: processRun)
-        #expect(
-            bench.driver.host.rejection(of: member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4))
-                == nil)
-        #expect(
-            bench.driver.host.rejection(of: member, processRun: processRun) == nil
-                && bench.driver.host.lastSeen(of: member) == processRun)
+        bench.driver.host.accepted(member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4))
+        #expect(bench.driver.host.lastSeen(of: member) == processRun)
         let next = ProcessRun(startCounter: 4, nonce: 2, term: 4)
         bench.driver.host.reached(member, processRun: next)
-        #expect(
-            bench.driver.host.rejection(of: member, processRun: processRun) != nil
-                && bench.driver.host.lastSeen(of: member) == next)
+        #expect(bench.driver.host.lastSeen(of: member) == next)
     }
 
     @Test("Connections with many different ids use no memory (N6)")
@@ -192,7 +142,7 @@ struct DriverMarkTests {
     }
 
     @Test(
-        "The next incarnation of a rejected node has the data on its disk, and no unfinished write (M10, C6, D3)",
+        "The next incarnation of a suspect has the data on its disk, and no unfinished write (M10, C6, D3)",
         arguments: [false, true])
     func disowned(commitsInstantly: Bool) throws {
         let bench = try DriverBench(TestEngine.three, commitsInstantly: commitsInstantly)
@@ -207,7 +157,9 @@ struct DriverMarkTests {
         }
         append(2, after: LogID(term: 1, index: 1), commit: 2)
         append(3, after: LogID(term: 2, index: 2), commit: 3)
-        for peer in [2, 3] as [NodeID] { bench.driver.host.rejectedAsAmnesiac(by: peer, AmnesiaClaim("older")) }
+        let notice = OutdatedIncarnation(
+            highest: TestEngine.member(1).incarnation, answers: bench.engine.question, acknowledged: 9)
+        bench.receive(.outdatedIncarnation(notice))
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac && bench.engine.hard.commitHint == 2)
         let found = try bench.storage.recover()
@@ -218,15 +170,15 @@ struct DriverMarkTests {
     }
 }
 
-/// Rule M10 on the peers: they reject a node that has lost data.
+/// Rule M10 on the peers: they notice that a node was rolled back.
 @Suite("Earlier runs of peers")
 struct PeerRunsTests {
     struct Case: CustomTestStringConvertible, Sendable {
         var testDescription: String
         var seen: [ProcessRun]
         var shown: ProcessRun
-        /// A part of the expected rejection; nil if there is none.
-        var rejection: String?
+        /// A part of the expected evidence; nil if there is none.
+        var evidence: String?
     }
 
     static func processRun(_ start: UInt64, _ nonce: UInt64, term: Term) -> ProcessRun {
@@ -247,36 +199,36 @@ struct PeerRunsTests {
         Case(
             testDescription: "an earlier start", seen: [processRun(3, 1, term: 4), processRun(4, 2, term: 4)],
             shown: processRun(3, 3, term: 4),
-            rejection: "start 4 was seen before"),
+            evidence: "start 4 was seen before"),
         Case(
             testDescription: "an earlier start in a later term", seen: [processRun(4, 2, term: 4)],
             shown: processRun(2, 3, term: 9),
-            rejection: "start 4 was seen before"),
+            evidence: "start 4 was seen before"),
         Case(
             testDescription: "the same start number of another run", seen: [processRun(4, 2, term: 4)],
             shown: processRun(4, 3, term: 9),
-            rejection: "another process had the same start number"),
+            evidence: "another process had the same start number"),
         Case(
             testDescription: "a later start in an earlier term",
             seen: [processRun(4, 2, term: 4), processRun(4, 2, term: 7)],
-            shown: processRun(5, 3, term: 6), rejection: "term 7 was seen before"),
+            shown: processRun(5, 3, term: 6), evidence: "term 7 was seen before"),
         Case(testDescription: "an unknown run", seen: [processRun(4, 2, term: 4)], shown: .unknown),
     ]
 
-    @Test("A node accepts later runs of a peer, and rejects earlier ones and copies (M10)", arguments: cases)
-    func rejection(_ example: Case) {
+    @Test("A node tells later runs of a peer from earlier ones and copies (M10)", arguments: cases)
+    func evidence(_ example: Case) {
         let memory = PeerRuns(own: .unknown)
         let member = TestEngine.member(2)
         for processRun in example.seen {
-            #expect(memory.rejection(of: member, processRun) == nil)
+            #expect(memory.evidenceOfRollback(of: member, in: processRun) == nil)
             memory.remember(member, processRun)
         }
-        let rejection = memory.rejection(of: member, example.shown)
-        #expect((rejection != nil) == (example.rejection != nil))
-        if let expected = example.rejection {
-            #expect(rejection?.contains(expected) == true && rejection?.contains("node 2") == true)
+        let evidence = memory.evidenceOfRollback(of: member, in: example.shown)
+        #expect((evidence != nil) == (example.evidence != nil))
+        if let expected = example.evidence {
+            #expect(evidence?.contains(expected) == true && evidence?.contains("node 2") == true)
         }
         // Another incarnation is another member.
-        #expect(memory.rejection(of: Member(id: 2, incarnation: 999), example.shown) == nil)
+        #expect(memory.evidenceOfRollback(of: Member(id: 2, incarnation: 999), in: example.shown) == nil)
     }
 }

@@ -38,7 +38,8 @@ struct SimulationTests {
     /// The coverage point that each kind of corruption must reach.
     static let corruptions: [(FaultKind, CoveragePoint)] = [
         (.rot, .rotRepaired), (.wipe, .newIncarnation), (.rollback, .newIncarnation),
-        (.wipeWithMark, .newIncarnation), (.wipeWithMark, .outdatedIncarnation), (.rollbackWithMark, .rejectedByPeer),
+        (.wipeWithMark, .newIncarnation), (.wipeWithMark, .outdatedIncarnation),
+        (.rollbackWithMark, .restoredBehindAcknowledged), (.rollbackWithMark, .rejectedByPeer),
         (.rotUnnoticed, .rotRepaired), (.rotUnderRepair, .rotRepaired), (.rotStranded, .rotRepaired),
     ]
 

@@ -21,6 +21,7 @@ final class Recorder: TransportReceiver {
         var rejections: [String] = []
         var dialled: [String?] = []
         var reached: [Member: ProcessRun] = [:]
+        var accepted: [Member: ProcessRun] = [:]
         var namesakes: [Namesake] = []
     }
 
@@ -39,6 +40,8 @@ final class Recorder: TransportReceiver {
 
     /// The nodes that answered at the addresses of other nodes, with their process runs.
     var reached: [Member: ProcessRun] { state.withLock { $0.reached } }
+    /// The nodes whose connections this node has accepted, with their process runs.
+    var accepted: [Member: ProcessRun] { state.withLock { $0.accepted } }
     /// The addresses at which other nodes were reached; nil for a node that was not found.
     var dialled: [String?] { state.withLock { $0.dialled } }
 
@@ -73,6 +76,10 @@ final class Recorder: TransportReceiver {
 
     func receivedFromTheFuture(_ id: NodeID, in term: Term, _ reason: String) {
         state.withLock { $0.future.append(id) }
+    }
+
+    func accepted(_ member: Member, processRun: ProcessRun) {
+        state.withLock { $0.accepted[member] = processRun }
     }
 
     func reached(_ member: Member, processRun: ProcessRun) {

@@ -69,7 +69,8 @@ extension Mutation {
         case .formWithoutAllAnswers, .announceBeforeDurable: "M9"
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening: "M9"
         case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote, .keepSuspect, .ignoreLaterRun: "M10"
-        case .giveUpVoteForLaterRun, .rejectIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy: "M10"
+        case .giveUpVoteForLaterRun, .trustRolledBackConfiguration, .electOlderCopy: "M10"
+        case .rejectRolledBackPeer, .forgetLaterRuns, .doubtIndispensableVoter: "M10"
         case .serveRestoreAtOnce: "M12"
         case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned,
             .promoteUnlinked, .keepUnfitVoter, .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone,
@@ -182,6 +183,7 @@ extension Mutation {
         case .trustOneOldVoter: SimulationNeeds([.divergence, .rollouts])
         case .giveUpVoteForLaterRun: SimulationNeeds([.restores], faults: [.restoreVolumes])
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: SimulationNeeds([.restores])
+        case .forgetLaterRuns: SimulationNeeds([.dataLoss], faults: [.rollbackWithMark])
         case .stepDownWithoutSuccessor: SimulationNeeds([.sharedStorage])
         case .leadWithHungDisk: SimulationNeeds(faults: [.hangingDisk])
         case .promoteUnfitLearner: SimulationNeeds([.membership], faults: [.changeMembership])
@@ -221,7 +223,7 @@ extension Mutation {
     package var isSafety: Bool {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
-            .rejectIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
+            .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

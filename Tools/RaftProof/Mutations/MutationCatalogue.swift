@@ -15,8 +15,8 @@ package enum MutationCatalogue {
         .acceptSuperseded,
         // A node that lost data is kept out before a leader could notice it (rule M10).
         .keepSuspectInQuorum,
-        // A volume is restored only if no write can be lost: beside a quorum, or while no peer remembers it.
-        .rejectIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
+        // Restored voters that lack acknowledged entries never run as a quorum, and none was the only voter.
+        .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
         // The requests of this leader always prove a follower's whole log. Those of another leader may not.
         .commitUnverified,
         // The answer includes everything that any client was told: a leader answers with what it has applied.
@@ -107,7 +107,8 @@ package enum MutationCatalogue {
         .expireProbationInDigest: "EstablishedReleaseTests", .ignoreDifferentRefusals: "EstablishedReleaseTests",
         .preferLastOldVoter: "SuccessionTests", .stepDownWithoutSuccessor: "DiskStallTests",
         .skipElectionBackoff: "ElectionBackoffTests",
-        .giveUpVoteForLaterRun: "RollbackTests", .rejectIndispensableVoter: "RollbackTests",
+        .giveUpVoteForLaterRun: "RollbackTests", .doubtIndispensableVoter: "RollbackTests",
+        .rejectRolledBackPeer: "RollbackTests", .forgetLaterRuns: "RollbackTests",
         .trustRolledBackConfiguration: "RollbackTests", .electOlderCopy: "RollbackTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",

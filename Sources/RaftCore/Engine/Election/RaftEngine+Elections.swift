@@ -222,7 +222,7 @@ extension RaftEngine {
         let asked = role == .preCandidate ? term.next : term
         let isAnswer =
             reply.isPreVote == (role == .preCandidate) && reply.round == election.campaign && reply.askedTerm == asked
-        guard role == .preCandidate || role == .candidate, isAnswer, reply.isGranted,
+        guard role == .preCandidate || role == .candidate, isAnswer, reply.isGranted, !withholdsVotes(from: voter),
             let slot = membership.slot(of: voter), slot < election.votes.count
         else { return }
         election.countVote(of: slot)
@@ -233,10 +233,10 @@ extension RaftEngine {
 
     mutating func receive(_ request: VoteRequest, from candidate: Member) {
         notifyIfRemoved(candidate, answering: request.round)
-        let isUpToDate = isUpToDate(request.last)
+        let isEligible = isUpToDate(request.last) && !withholdsVotes(from: candidate)
         if request.isPreVote {
             // A pre-vote has no side effects, so a node that cannot win disturbs nobody by asking (rule V6).
-            let isGranted = request.term > term && isUpToDate && !hasRecentLeader() && !isBound(by: request)
+            let isGranted = request.term > term && isEligible && !hasRecentLeader() && !isBound(by: request)
             reply(to: request, from: candidate, isGranted: isGranted && eligibility.grantsPreVotes)
             return
         }
@@ -252,7 +252,7 @@ extension RaftEngine {
             adopt(request.term)
             times.election = min(times.election, deadline)
         }
-        guard request.term == term, isUpToDate, hard.votedFor == nil || hard.votedFor == candidate else {
+        guard request.term == term, isEligible, hard.votedFor == nil || hard.votedFor == candidate else {
             reply(to: request, from: candidate, isGranted: false)
             return
         }

@@ -18,7 +18,6 @@ extension RaftEngine {
         if configurations.isQuarantined { faults.insert(.quarantined) }
         if isDiskStalled() { faults.insert(.stalledDisk) }
         if log.corruption != nil { faults.insert(.corruptLog) }
-        if mayHaveLostData { faults.insert(.lostData) }
         return faults
     }
 

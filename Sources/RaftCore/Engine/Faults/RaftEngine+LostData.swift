@@ -3,27 +3,27 @@ import RaftMembership
 // Nodes that have lost their data. They return with a new incarnation, which the leader puts in the place of the old
 // one (rules M10, M11).
 extension RaftEngine {
-    /// Stops this node from voting, acknowledging and leading, or allows it again.
-    mutating func setMayHaveLostData(_ mayHaveLostData: Bool) {
-        joining.mayHaveLostData = mayHaveLostData
-        guard mayHaveLostData else { return }
-        becomeFollower(of: nil)
-        election.removeOwedVote()
-        following = Following(verified: following.verified)
-    }
-
-    /// Whether a rejection by `peer` counts even if its cluster cannot add this node again now (rule M10): `peer` is a
-    /// member, and this node is not the only voter. Always true before the node has a configuration.
-    func acceptsAmnesiaClaim(by peer: NodeID) -> Bool {
-        if membership.isEmpty { return true }
-        guard membership.slot(of: peer) != nil || committed.membership.slot(of: peer) != nil else { return false }
-        return membership.isJoint || membership.voters != [member.id]
-    }
-
     /// Returns whether this leader hears from exactly this member, and it has acknowledged entries of this term.
     func trusts(_ peer: Member) -> Bool {
         guard role == .leader, let slot = peerSlot(of: peer) else { return false }
         return isResponsive(slot) && peers[slot].matchIndex >= termStart
+    }
+
+    // MARK: Peers that were rolled back (rule M10)
+
+    mutating func recordRollback(of peer: Member, evidence: String) {
+        if !knownPeers.doubts(peer) {
+            effects.append(.trace(.peerRolledBack(peer.id, evidence: evidence)))
+        }
+        knownPeers.beginDoubt(about: peer, at: times.now)
+    }
+
+    /// Returns whether this node neither grants a vote to a peer nor counts its vote.
+    ///
+    /// A peer that was rolled back may have forgotten a vote, or entries that only it and the last leader had. But if
+    /// the voters without doubt are no quorum, nobody could be elected to give it these entries again.
+    package func withholdsVotes(from peer: Member) -> Bool {
+        knownPeers.doubts(peer) && quorum.isSatisfied { !knownPeers.doubts(membership.members[$0].member) }
     }
 
     // MARK: Suspects (rule L3)

@@ -27,7 +27,7 @@ extension RaftEngine {
         }
         if hasImplausibleTerm(envelope.message, from: envelope.from) { return false }
         // A node without a cluster cannot vote or append entries (rule M9).
-        return hard.cluster != nil && !mayHaveLostData || envelope.isFormation
+        return hard.cluster != nil || envelope.isFormation
     }
 
     private func isSuperseded(_ member: Member) -> Bool {

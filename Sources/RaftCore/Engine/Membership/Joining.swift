@@ -35,15 +35,13 @@ package struct Formation: Hashable, Sendable {
     }
 }
 
-/// The state of a node that is joining its cluster: formation, a new identity, and suspected data loss.
+/// The state of a node that is joining its cluster: its formation, and a new identity.
 struct Joining: Hashable, Sendable {
     private(set) var formation: Formation?
     /// The instructions for restarting this node as a new one; nil unless the node lost its data (rule M10).
     let rejoinAdvice: String?
     /// Whether a new identity of this node, or of its cluster, is not durable yet (rules M9, M11).
     private(set) var isIdentityUnannounced = false
-    /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
-    var mayHaveLostData = false
     /// The namesakes that the transport has last reported. This node may have adopted the identity of some since.
     var namesakes: [Namesake] = []
     /// The clusters that this node may join, at most one; nil without discovery, when any cluster may adopt it.
@@ -128,7 +126,6 @@ struct Joining: Hashable, Sendable {
 
 extension RaftEngine {
     package var formation: Formation? { joining.formation }
-    package var mayHaveLostData: Bool { joining.mayHaveLostData }
 
     /// Whether this node was restored from a backup, and must not serve yet (rule M12). The peers that it adds later
     /// get its first configuration too, in which they have no vote.

@@ -14,6 +14,14 @@ struct KnownPeers: Hashable, Sendable {
     private(set) var outdatedNotices: [NodeID: Int] = [:]
     /// The versions that connected nodes have reported in their current run.
     private(set) var versions: [NodeID: Versions] = [:]
+    /// The peers that have shown an earlier run than the one remembered, each with the time of that, until they store
+    /// again (rule M10). An id occurs once, and `PeerRuns` limits their number.
+    private var rollbacks: [NodeID: Rollback] = [:]
+
+    private struct Rollback: Hashable, Sendable {
+        let incarnation: Incarnation
+        let noticed: Instant
+    }
 
     init(ownVersions: Versions) { self.ownVersions = ownVersions }
 
@@ -41,6 +49,19 @@ struct KnownPeers: Hashable, Sendable {
         guard outdatedNotices[peer.id] == Self.maximumOutdatedNotices else { return }
         outdatedNotices[peer.id] = nil
         incarnations.removeAll { $0 == peer }
+    }
+
+    /// Returns whether a peer was rolled back, and has not proven since that it stores.
+    func doubts(_ peer: Member) -> Bool { rollbacks[peer.id]?.incarnation == peer.incarnation }
+
+    mutating func beginDoubt(about peer: Member, at now: Instant) {
+        rollbacks[peer.id] = Rollback(incarnation: peer.incarnation, noticed: now)
+    }
+
+    /// Ends the doubt about a peer, unless its proof is so old that it may come from the run before the rollback.
+    mutating func endDoubt(about peer: Member, raisedBefore proof: Instant) {
+        guard doubts(peer), let rollback = rollbacks[peer.id], rollback.noticed < proof else { return }
+        rollbacks[peer.id] = nil
     }
 }
 
