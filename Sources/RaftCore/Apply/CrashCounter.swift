@@ -52,7 +52,7 @@ package final class CrashCounter: @unchecked Sendable {
         case hungEntry
         /// The last entry that this process has applied, and the highest one of all earlier processes.
         case applied, appliedEarlier
-        case hasInheritedState
+        case hasInheritedState, hasPassedProbation
         /// The fingerprint of the heavy command whose trial is running, or 0. A trial runs beside the other work.
         case trial
     }
@@ -129,6 +129,12 @@ package final class CrashCounter: @unchecked Sendable {
         set { self[.hasInheritedState] = newValue ? 1 : 0 }
     }
 
+    /// Whether this program has agreed in a comparison on this data, so that it needs no further probation (rule H7).
+    var hasPassedProbation: Bool {
+        get { self[.hasPassedProbation] != 0 }
+        set { self[.hasPassedProbation] = newValue ? 1 : 0 }
+    }
+
     // MARK: Trials of heavy commands
 
     /// The fingerprints of the commands during whose trials earlier processes have died, the latest first.
@@ -181,6 +187,7 @@ package final class CrashCounter: @unchecked Sendable {
         guard lastProgram == program else {
             isNewProgram = lastProgram != 0
             hasInheritedState = isNewProgram
+            hasPassedProbation = false
             self[.crashes] = 0
             return
         }

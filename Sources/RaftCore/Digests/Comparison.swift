@@ -39,13 +39,12 @@ struct Comparison {
         return tally.hashes[member.node] == nil && !digest.isPending && digest != .replaced
     }
 
-    /// Returns whether a node on probation may serve; nil if this comparison does not tell (rule H7).
+    /// Returns whether a node has the right state, or that of agreeing references; nil if this comparison does not tell
+    /// (rule H7).
     func passesProbation(_ node: NodeID) -> Bool? {
         guard let hash = tally.hashes[node] else { return nil }
         if let majority = tally.majority { return hash == majority }
-        if tally.references.count == 1 { return tally.references.contains(hash) }
-        // An established release that disagrees with itself must not hold up its fix.
-        return tally.references.isEmpty || tally.isAwaited ? nil : true
+        return tally.references.count == 1 ? tally.references.contains(hash) : nil
     }
 
     /// Returns the audit with the results of this comparison. A second call with that audit changes nothing.

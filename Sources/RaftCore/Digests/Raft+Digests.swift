@@ -39,7 +39,8 @@ extension Raft {
     /// Tells this node the checksum of its executable. Only the first call counts.
     /// - Parameter hasChanged: Whether another executable has used the node's data last.
     package func identify(executable: UInt32, hasChanged: Bool) {
-        host.mailbox.post(.probation { $0.identify(executable, hasChanged: hasChanged) })
+        let hasPassed = crashes.hasPassedProbation
+        host.mailbox.post(.probation { $0.identify(executable, hasChanged: hasChanged, hasPassed: hasPassed) })
     }
 
     /// Lets scrubs run at full speed, or throttles them again.
@@ -51,6 +52,9 @@ extension Raft {
         case .record(let audit): proposeAudit(audit, replacing: previous)
         case .compare: beginComparison(isScrub: true)
         case .retest: beginComparison(with: .retest)
+        case .passProbation:
+            crashes.hasPassedProbation = true
+            host.mailbox.post(.probation { $0.end() })
         case .endProbation: host.mailbox.post(.probation { $0.end() })
         case .trustState:
             crashes.hasInheritedState = false

@@ -2,7 +2,8 @@ import RaftMembership
 
 /// Keeps a node from serving until its release has been compared with the established one (rule H7).
 ///
-/// ``AuditPolicy`` decides when the probation ends. A process has at most one.
+/// ``AuditPolicy`` decides when the probation ends. A process has at most one, and none if an earlier
+/// process of its executable has passed: a reference that crashes in a loop could keep it waiting for ever.
 struct Probation: Sendable {
     /// A checksum of this node's executable; nil if it is unknown, and then there is no probation.
     private(set) var executable: UInt32?
@@ -16,10 +17,12 @@ struct Probation: Sendable {
     private var isOver = false
 
     /// Records the executable, unless it is known.
-    mutating func identify(_ executable: UInt32, hasChanged: Bool) {
+    /// - Parameter hasPassed: Whether an earlier process of this executable has passed its probation.
+    mutating func identify(_ executable: UInt32, hasChanged: Bool, hasPassed: Bool = false) {
         guard self.executable == nil else { return }
         self.executable = executable
         hasInheritedState = hasChanged
+        isOver = hasPassed
     }
 
     /// Returns whether a node that has caught up may serve, and begins its probation if not.

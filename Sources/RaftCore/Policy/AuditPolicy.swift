@@ -13,7 +13,9 @@ package struct AuditPolicy: Sendable {
         case compare
         /// Begin a comparison that also tests whether the digests are reproducible (rule C16).
         case retest
-        /// Let this node serve, because it has passed a comparison or cannot be compared.
+        /// Let this node serve, also after a restart with the same executable, because it has agreed in a comparison.
+        case passProbation
+        /// Let this process serve, because it cannot be compared.
         case endProbation
         /// Let the state that this node has inherited from another executable count in comparisons.
         case trustState
@@ -75,7 +77,7 @@ package struct AuditPolicy: Sendable {
         }
         guard own.status.role == .leader || own.status.probationFrom != nil else { return nil }
         let members = Self.memberReports(own, others: others)
-        if endsProbation(own, members, at: now) { return .endProbation }
+        if let end = endOfProbation(own, members, at: now) { return end }
         guard own.status.role == .leader, own.status.isMembershipCommitted else { return nil }
 
         var membership = own.status.membership
@@ -171,42 +173,48 @@ package struct AuditPolicy: Sendable {
         return !tally.isAwaited && !tally.isSplit
     }
 
-    /// Returns whether a node on probation has passed a comparison, or cannot be compared.
-    private mutating func endsProbation(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Bool {
+    /// Returns the action that ends the probation of a node; nil while it must wait.
+    private mutating func endOfProbation(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Action?
+    {
         let previous = probationWait.take()
-        guard let from = own.status.probationFrom, own.status.leader != nil else { return false }
+        guard let from = own.status.probationFrom, own.status.leader != nil else { return nil }
         let membership = own.status.membership
         let references = Self.references(among: members, in: membership).filter { $0.node != own.node }
         // Without its report, a voter may well be a reference.
         let silent = Self.trustedVoters(of: membership).filter { voter in !members.contains { $0.node == voter } }
         // With no reference there is nothing to wait for, and references that disagree must not hold up their fix.
-        if references.isEmpty && silent.isEmpty || membership.audit.hasSplitReferences == true { return true }
+        if references.isEmpty && silent.isEmpty || membership.audit.hasSplitReferences == true { return .endProbation }
         // This node may agree only because it has started from a later snapshot than the one that has diverged.
-        guard !membership.audit.blames(own.status.executable) else { return false }
+        guard !membership.audit.blames(own.status.executable) else { return nil }
 
         let comparisons = own.digests.filter { $0.index > from }.map {
             Comparison(at: $0.index, of: members, in: membership)
         }
         // A node that differs waits for its verdict or for an operator, however long that takes.
-        if let passes = comparisons.compactMap({ $0.passesProbation(own.node) }).last { return passes }
+        for comparison in comparisons.reversed() where comparison.tally.hashes[own.node] != nil {
+            if let passes = comparison.passesProbation(own.node) { return passes ? .passProbation : nil }
+            // An established release that disagrees with itself must not hold up its fix.
+            if comparison.tally.references.count > 1, !comparison.tally.isAwaited { return .endProbation }
+        }
         if let last = comparisons.last, !last.tally.isAwaited {
             let haveReferencesFailed = !references.isEmpty && references.allSatisfy(last.hasFailed)
             // A reference that has missed the retest would have failed it too, and no timeout ends the wait for it.
             let isIrreproducible = references.contains { last.exclusions[$0.node] == .irreproducible }
-            if last.hasFailed(own) || haveReferencesFailed || isIrreproducible { return true }
+            if last.hasFailed(own) || haveReferencesFailed || isIrreproducible { return .endProbation }
         }
         // The retest may take long. This is remembered, because reports drop old digests and members go offline.
         if comparisons.contains(where: { !$0.untested.isEmpty }) {
             hasSeenMismatch = true
         }
-        guard !hasSeenMismatch else { return false }
+        guard !hasSeenMismatch else { return nil }
 
         let isOnline = !references.isEmpty || silent.contains { own.status.assessment.standing(of: $0).stores }
         let pending = isOnline ? ([own] + references).flatMap(\.digests).filter(\.digest.isPending) : []
         let wait = Wait(isReferenceOnline: isOnline, digests: pending)
         let since = previous.flatMap { $0.wait == wait ? $0.since : nil } ?? now
         probationWait = (wait, since)
-        return now - since >= (isOnline ? Self.probationTimeouts.stalled : Self.probationTimeouts.offline)
+        let timeout = isOnline ? Self.probationTimeouts.stalled : Self.probationTimeouts.offline
+        return now - since >= timeout ? .endProbation : nil
     }
 
     // MARK: Comparisons out of schedule

@@ -79,7 +79,7 @@ final class SimulatedAuditor {
             process.properties?.checkAudit(next, after: status.membership, of: status.node)
             count(next, after: audit)
         case .compare, .retest: core.world.coverage.add(.scrubBegun)
-        case .endProbation: core.world.coverage.add(.probationEnded)
+        case .passProbation, .endProbation: core.world.coverage.add(.probationEnded)
         case .trustState: core.world.coverage.add(.inheritedStateTrusted)
         }
         raft.perform(action, under: audit)

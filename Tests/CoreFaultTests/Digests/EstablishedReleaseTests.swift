@@ -74,7 +74,7 @@ struct EstablishedReleaseTests {
         cluster.compare(after)
         #expect(!cluster.audit.isUndecided)
         #expect(cluster.audit.verdicts.map(\.node) == [diverged])
-        #expect((cluster.decide(on: 3) == .endProbation) == (diverged == 1))
+        #expect((cluster.decide(on: 3) == .passProbation) == (diverged == 1))
     }
 
     @Test("A release that has diverged passes no later comparison, on any node, until an operator allows it (H7)")
@@ -93,7 +93,7 @@ struct EstablishedReleaseTests {
         cluster.install(on: 4)
         cluster.compare("aaaaa")
         #expect(cluster.audit.verdicts.isEmpty)
-        #expect(cluster.decide(on: 5) == .endProbation)
+        #expect(cluster.decide(on: 5) == .passProbation)
     }
 
     @Test(
@@ -246,21 +246,21 @@ struct EstablishedReleaseTests {
     @Test(
         "An upgraded node is compared at once, and serves if it agrees, or cannot be compared (H7)",
         arguments: [
-            ("aaa", true), ("a?a", true), ("~~~", true), ("~~a", true), ("axb", true), ("aa?", false), ("??b", false),
-            ("aa-", false), ("aab", false),
-        ])
-    func probation(states: String, servesAtOnce: Bool) throws {
+            ("aaa", .passProbation), ("a?a", .passProbation), ("~~~", .endProbation), ("~~a", .endProbation),
+            ("axb", .endProbation), ("aa?", nil), ("??b", nil), ("aa-", nil), ("aab", nil),
+        ] as [(String, AuditPolicy.Action?)])
+    func probation(states: String, end: AuditPolicy.Action?) throws {
         var cluster = try AuditedCluster()
         cluster.upgrade(3, to: 2)
         #expect(cluster.decide() == .compare)
         #expect(cluster.decide(on: 3) == nil)
         cluster.compare(states, isScrub: true)
-        #expect((cluster.decide(on: 3) == .endProbation) == servesAtOnce)
+        #expect(cluster.decide(on: 3) == end)
         cluster.now += .seconds(29)
-        #expect((cluster.decide(on: 3) == .endProbation) == servesAtOnce)
+        #expect(cluster.decide(on: 3) == end)
         // No digest has made progress.
         cluster.now += .seconds(1)
-        #expect((cluster.decide(on: 3) == .endProbation) == (states != "aab"))
+        #expect(cluster.decide(on: 3) == (states == "aab" ? nil : end ?? .endProbation))
     }
 
     @Test("No probation ends by a comparison from before the catch-up, or by a lack of reports (H7)")
@@ -394,11 +394,29 @@ struct EstablishedReleaseTests {
         return actions + [cluster.decide()] == [.compare, nil, .compare, nil]
     }
 
+    /// Returns whether an upgraded node serves at once after a restart, if it has passed its probation before.
+    private static func servesAfterRestart(as program: UInt64, _ options: RaftOptions = RaftOptions()) throws -> Bool {
+        var cluster = try AuditedCluster(options: options)
+        cluster.upgrade(3, to: 2)
+        cluster.compare("aaa")
+        let counter = CrashCounter()
+        counter.start(program: 2)
+        counter.hasPassedProbation = cluster.decide(on: 3) == .passProbation
+        counter.start(program: program)
+        var probation = Probation()
+        probation.identify(UInt32(program), hasChanged: false, hasPassed: counter.hasPassedProbation)
+        return probation.allowsServing(under: cluster.audit, at: cluster.index)
+    }
+
+    @Test("A probation that was passed is not repeated with the same executable (H7)", arguments: [2, 3] as [UInt64])
+    func passedOnce(program: UInt64) throws { #expect(try Self.servesAfterRestart(as: program) == (program == 2)) }
+
     #if TestBuild
     private static let rules: [RuleCheck] = [
         (.trustOneOldVoter, { try verdicts(upgraded: [1, 2], "aax", options: $0) == "undecided" }),
         (.blameEveryBuild, { try reverted(options: $0).audit[3]?.phase == .repairing }),
         (.expireProbationInDigest, { try waitsForDigests("aa?", options: $0) }),
+        (.repeatProbation, { try servesAfterRestart(as: 2, $0) }),
         (.ignoreDifferentRefusals, { try comparesAfterDifferentRefusals($0) }),
     ]
 

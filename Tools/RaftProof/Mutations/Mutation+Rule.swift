@@ -108,6 +108,7 @@ extension Mutation {
             .expireProbationInDigest:
             "H7"
         case .trustOneOldVoter, .ignoreDifferentRefusals: "C16"
+        case .repeatProbation: "H7"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .skipElectionBackoff: "V18"

@@ -63,6 +63,8 @@ package enum MutationCatalogue {
         .appendForwardedOfOtherTerm,
         // Each costs only time or a term while a fault lasts.
         .campaignWhileHung, .preVoteWithStalledDisk,
+        // No simulated reference crashes in a loop.
+        .repeatProbation,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -121,6 +123,7 @@ package enum MutationCatalogue {
         .rejectSentToEarlierLeader: "SwitchTests", .confirmByEarlierRound: "SwitchTests",
         .campaignWhileHung: "EligibilityTests", .preVoteWithStalledDisk: "EligibilityTests",
         .promoteUnfitLearner: "EligibilityTests",
+        .repeatProbation: "EstablishedReleaseTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }
