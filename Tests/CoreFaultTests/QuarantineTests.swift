@@ -1,4 +1,5 @@
 import RaftMembership
+import RaftMemory
 import Testing
 
 @testable import CoreTestHelpers
@@ -54,6 +55,53 @@ struct QuarantineTests {
         node.step(.snapshotTaken(taking.order, .taken(snapshot)))
         #expect(node.engine.log.base.index == purged)
     }
+
+    /// Returns the last entry that node 3 has purged when it has installed the snapshot of its repair, at entry 4.
+    private func purgedByRepair(_ options: RaftOptions = RaftOptions()) throws -> LogIndex {
+        let membership = membership(sources: [2])
+        var node = try TestEngine(3, log: [1, 1, 1, 1], membership, commit: 5, options: options)
+        _ = node.updateCondition { $0.stateSetAsideFor = 1 }
+        node.step(.machineHalted(RaftStatus.Halt(index: 4, reason: "", cause: .divergence)))
+        let snapshot = Snapshot(
+            last: TestEngine.id(4, 1), cluster: TestEngine.cluster,
+            configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: membership), size: 4)
+        node.receive(.installSnapshot(InstallSnapshot(term: 1, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
+        node.step(.snapshotReceived(snapshot.id, written: 4, isWhole: true))
+        node.persist()
+        try #require(node.engine.snapshots.installing?.isRestoring == true)
+        return try node.disk.recover().terms.base.index
+    }
+
+    @Test("A repair keeps the entries that a quarantined member retains for its peers (H4)")
+    func repairKeepsEntries() throws { #expect(try purgedByRepair() == .zero) }
+
+    @Test("The snapshot of a repair is offered only when the member's log has reached it (H4)")
+    func repairWaitsForLog() throws {
+        var leader = try TestEngine.leader(1, membership(sources: [1]), with: [2, 3])
+        leader.propose([[1]])
+        leader.settle([2])
+        let last = leader.engine.log.last.index
+        leader.step(.applied(through: last))
+        leader.step(.snapshotRequested(CallID(rawValue: 1), compacts: false))
+        var snapshot = try #require(leader.engine.appliedPosition)
+        snapshot.size = 4
+        leader.step(.snapshotTaken(try #require(leader.engine.snapshots.taking).order, .taken(snapshot)))
+        leader.persist()
+        leader.engine.peers[2].times.nextProbeAt = .origin
+        for matched in [last.previous, last] {
+            var reply = HeartbeatReply(
+                term: 2, stream: leader.progress(of: 3).stream, round: 1, hasMatch: true, accepted: matched,
+                matched: matched)
+            reply.request = .snapshot(through: 1)
+            leader.receive(.heartbeatReply(reply), from: 3)
+            #expect((leader.progress(of: 3).mode == .snapshot) == (matched == last))
+        }
+    }
+
+    #if TestBuild
+    @Test("A repair that purges the retained entries is noticed (H4)")
+    func caught() throws { try check((.purgeInRepair, { try purgedByRepair($0) == .zero })) }
+    #endif
 
     @Test("A member that cannot read the snapshot of another release asks for its repair (H7)")
     func unreadableSnapshot() throws {

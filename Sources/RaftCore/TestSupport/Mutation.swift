@@ -31,6 +31,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
     case readInQuarantine, answerInQuarantine, sendQuarantinedState, countCopyAsVoice, forgetCopy, repairHeldState
     case replaceUndecidedState
+    case purgeInRepair
     // Progress.
     case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
     // Reads.

@@ -109,6 +109,7 @@ extension Mutation {
             "H7"
         case .trustOneOldVoter, .ignoreDifferentRefusals: "C16"
         case .repeatProbation: "H7"
+        case .purgeInRepair: "H4"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .skipElectionBackoff: "V18"

@@ -65,6 +65,8 @@ package enum MutationCatalogue {
         .campaignWhileHung, .preVoteWithStalledDisk,
         // No simulated reference crashes in a loop.
         .repeatProbation,
+        // Needs the source of a repair to fail before the next comparison, beside a voter that lags.
+        .purgeInRepair,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -124,6 +126,7 @@ package enum MutationCatalogue {
         .campaignWhileHung: "EligibilityTests", .preVoteWithStalledDisk: "EligibilityTests",
         .promoteUnfitLearner: "EligibilityTests",
         .repeatProbation: "EstablishedReleaseTests",
+        .purgeInRepair: "QuarantineTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

@@ -55,8 +55,15 @@ extension RaftEngine {
             beginTransfer(to: slot, through: index)
             backOff(slot)
         }
-        if let at = transferIndex(slot), transfers[at].phase != .opening {
-            offerSnapshot(to: slot)
-        }
+        offerRequestedSnapshot(to: slot)
+    }
+
+    /// Offers the snapshot that a peer has asked for, if it is ready.
+    mutating func offerRequestedSnapshot(to slot: Int) {
+        guard let at = transferIndex(slot), transfers[at].phase != .opening else { return }
+        // A snapshot beyond its log would replace the entries that a quarantined peer retains for the others (H4).
+        let wouldReplaceLog = peers[slot].matchIndex < transfers[at].snapshot.last.index
+        guard !wouldReplaceLog || !membership.audit.isQuarantined(peers[slot].member.id) else { return }
+        offerSnapshot(to: slot)
     }
 }

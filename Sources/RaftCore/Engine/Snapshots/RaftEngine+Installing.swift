@@ -182,8 +182,13 @@ extension RaftEngine {
         snapshots.newest = snapshot
         snapshots.isCorrupt = false
         snapshots.bytesAtLast = log.appendedBytes
-        log.purge(through: snapshot.last)
-        let write = persist(snapshot: snapshot, purgeThrough: snapshot.last)
+        // The node sends no snapshot until a comparison has ended its quarantine. That comparison may need a quorum
+        // with a voter that lacks these entries (H4).
+        let position = entriesRetainedInQuarantine == 0 ? snapshot.last : nil
+        if let position {
+            log.purge(through: position)
+        }
+        let write = persist(snapshot: snapshot, purgeThrough: position)
         snapshots.installing = SnapshotState.Installing(snapshot: snapshot, write: write)
         snapshots.naming = write
         effects.append(.trace(.snapshotInstalling(snapshot.id)))

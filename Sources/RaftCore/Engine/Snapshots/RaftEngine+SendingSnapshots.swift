@@ -87,8 +87,11 @@ extension RaftEngine {
         leadership.transfers[at].open(as: snapshot)
         effects.append(.trace(.snapshotOffered(peers[slot].member.id, snapshot.id)))
         // After a new connection the peer is probed first. It gets the offer if it still needs it.
-        if !peers[slot].isSuspect, peers[slot].mode == .snapshot || peers[slot].asksForSnapshot {
+        guard !peers[slot].isSuspect else { return }
+        if peers[slot].mode == .snapshot {
             offerSnapshot(to: slot)
+        } else if peers[slot].asksForSnapshot {
+            offerRequestedSnapshot(to: slot)
         }
     }
 
