@@ -114,11 +114,14 @@ package struct StateAudit: Hashable, Codable, Sendable {
         decidedAt = index
     }
 
-    /// Declares the state of one node right, and has all other members repaired from it.
+    /// Declares the state of one node right, and has the quarantined members repaired from it (rule H9).
     ///
-    /// That includes members with an equal state: a restart would replay their logs, perhaps to another result.
+    /// If that node was quarantined too, or no state has a majority, nothing speaks for the other members, and all are
+    /// repaired. That includes those with an equal state: a restart would replay their logs, perhaps to another result.
     package mutating func keep(_ node: NodeID, of membership: Membership, at index: LogIndex, time: UInt64) {
+        overrule(node, at: index)
         for other in membership.members where other.member.id != node {
+            guard isUndecided || isQuarantined(other.member.id) else { continue }
             var verdict = Verdict(on: other.member.id, foundAt: index)
             verdict.beginRepair(from: [node], at: index, time: time)
             record(verdict)
@@ -126,6 +129,15 @@ package struct StateAudit: Hashable, Codable, Sendable {
         clearBlamedReleases()
         isUndecided = false
         decidedAt = index
+    }
+
+    /// Returns whether nothing is left to record in order to keep the state of a node.
+    package func keeps(_ node: NodeID, of membership: Membership) -> Bool {
+        !isUndecided && !isQuarantined(node)
+            && verdicts.allSatisfy { verdict in
+                verdict.phase == .released || membership.slot(of: verdict.node) == nil
+                    || verdict.phase == .repairing && verdict.sources.contains(node)
+            }
     }
 }
 

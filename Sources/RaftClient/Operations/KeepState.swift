@@ -1,7 +1,7 @@
 package import RaftCore
 package import RaftMembership
 
-/// Declares the state of one voter right, and has all others repaired from it (rule H4).
+/// Declares the state of one voter right, and has the diverged ones repaired from it (rules H4, H9).
 package struct KeepState: OperatorCall {
     package struct Reply: Codable {
         /// Whether the decision is committed. If not, the voter has become the leader, and the call must be repeated.
@@ -27,7 +27,7 @@ package struct ClearDivergence: OperatorCall {
 }
 
 extension RaftClient {
-    /// Makes a voter the leader, and quarantines all other members until they have its state.
+    /// Makes a voter the leader, and has the members whose states are in doubt repaired from it.
     package func keepState(of node: NodeID) async throws(RaftError) {
         for _ in 0..<3 {
             if try await call(KeepState(node: node)).isKept { return }

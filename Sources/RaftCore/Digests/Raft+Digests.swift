@@ -56,6 +56,7 @@ extension Raft {
             crashes.hasPassedProbation = true
             host.mailbox.post(.probation { $0.end() })
         case .endProbation: host.mailbox.post(.probation { $0.end() })
+        case .takeSnapshot: driver.submit(.snapshot(compacts: false) { _ in })
         case .trustState:
             crashes.hasInheritedState = false
             host.mailbox.post(.probation { $0.hasInheritedState = false })

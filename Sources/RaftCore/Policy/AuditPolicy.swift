@@ -19,6 +19,8 @@ package struct AuditPolicy: Sendable {
         case endProbation
         /// Let the state that this node has inherited from another executable count in comparisons.
         case trustState
+        /// Take a snapshot, so that this node keeps the state that a repair has spared.
+        case takeSnapshot
     }
 
     /// The least time between two automatic repairs of one member, in milliseconds.
@@ -56,6 +58,8 @@ package struct AuditPolicy: Sendable {
     private var probationWait: (wait: Wait, since: Duration)?
     /// Whether this node has seen a mismatch during its probation, which then has no timeout.
     private var hasSeenMismatch = false
+    /// The entry of the last repair for which this node has requested a snapshot of its own.
+    private var lastSnapshotRequest = LogIndex.zero
 
     /// Creates the policy of one process.
     /// - Parameter scrubInterval: The value of `RaftOptions.scrubInterval`.
@@ -75,6 +79,7 @@ package struct AuditPolicy: Sendable {
             let comparison = Self.comparison(at: last.index, own, others: others)
             if comparison.agrees(own.node), comparison.tally.confirmsInheritedState { return .trustState }
         }
+        if requestsSnapshot(own.status) { return .takeSnapshot }
         guard own.status.role == .leader || own.status.probationFrom != nil else { return nil }
         let members = Self.memberReports(own, others: others)
         if let end = endOfProbation(own, members, at: now) { return end }
@@ -139,6 +144,19 @@ package struct AuditPolicy: Sendable {
         return members.filter {
             voters.contains($0.node) && $0.status.isEstablished(under: membership.audit) && $0.status.halt == nil
         }
+    }
+
+    /// Returns whether a member outside quarantine takes a snapshot, because another one is repaired for a divergence.
+    ///
+    /// The entries before that repair have led to different states. So a restart that replays them may not lead to this
+    /// one again (rule H9).
+    private mutating func requestsSnapshot(_ status: RaftStatus) -> Bool {
+        let repairs = status.membership.audit.verdicts.filter { $0.repairTime > 0 }
+        guard let index = repairs.map(\.repairFrom).max(), index > max(status.snapshotIndex, lastSnapshotRequest),
+            status.appliedIndex >= index, status.keepsUp
+        else { return false }
+        lastSnapshotRequest = index
+        return true
     }
 
     // MARK: Releases

@@ -31,6 +31,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
     case readInQuarantine, answerInQuarantine, sendQuarantinedState, countCopyAsVoice, forgetCopy, repairHeldState
     case replaceUndecidedState
+    case spareWithoutSnapshot
+    case repairAllOnKeep
     case purgeInRepair
     // Progress.
     case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap

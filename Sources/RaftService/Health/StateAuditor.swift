@@ -147,10 +147,7 @@ extension Raft {
         guard recorded.isUndecided || nodes.contains(where: recorded.isQuarantined) else {
             throw RaftError(.changeRejected, "no states are known to diverge: run raftctl verify first")
         }
-        let isUnderWay = nodes.allSatisfy { other in
-            other == node || recorded[other].map { $0.phase != .held && $0.sources.contains(node) } == true
-        }
-        if isUnderWay, !recorded.isUndecided, !recorded.isQuarantined(node) { return true }
+        if recorded.keeps(node, of: first.membership) { return true }
         if view.reports.contains(where: { $0.status.node == node && $0.status.halt?.cause == .divergence }) {
             throw RaftError(.changeRejected, "node \(node) has halted for its repair: restart it, and retry")
         }
@@ -181,8 +178,6 @@ extension Raft {
         try await compact()
         let time = WallClock.nanoseconds() / 1_000_000
         try await changeAudit(in: first.term) { audit, status in
-            // A comparison may have found a majority against this node meanwhile.
-            audit.overrule(node, at: status.lastIndex.next)
             audit.keep(node, of: status.membership, at: status.lastIndex.next, time: time)
         }
         perform(.trustState, under: recorded)

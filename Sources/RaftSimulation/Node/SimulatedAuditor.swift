@@ -80,6 +80,7 @@ final class SimulatedAuditor {
             count(next, after: audit)
         case .compare, .retest: core.world.coverage.add(.scrubBegun)
         case .passProbation, .endProbation: core.world.coverage.add(.probationEnded)
+        case .takeSnapshot: core.world.coverage.add(.sparedStateSaved)
         case .trustState: core.world.coverage.add(.inheritedStateTrusted)
         }
         raft.perform(action, under: audit)

@@ -96,9 +96,6 @@ struct SimulatedOperator {
         core.properties.divergence.isSettled = true
         let membership = engine.membership
         var audit = membership.audit
-        let isRecorded = membership.members.map(\.member.id).allSatisfy { other in
-            other == node.id || audit[other].map { $0.phase != .held && $0.sources.contains(node.id) } == true
-        }
         if !membership.isVoter(node.id) {
             keeping = nil
         } else if audit.isQuarantined(node.id) {
@@ -110,7 +107,7 @@ struct SimulatedOperator {
             raft.perform(.endProbation, under: audit)
             leader.process?.driver?.submit(.snapshot(compacts: true) { _ in })
             keeping = (node, true)
-        } else if audit.isUndecided || !isRecorded {
+        } else if !audit.keeps(node.id, of: membership) {
             let time = core.world.now.rawValue / 1_000_000
             audit.keep(node.id, of: membership, at: engine.log.last.index.next, time: time)
             raft.proposeAudit(audit, replacing: membership.audit)

@@ -118,8 +118,7 @@ package class AuditSimulation {
         try retry(otherwise: "the right member does not lead", until: { node.isLeader }) {
             leader?.driver.submit(.transfer(to: node.id, givesUp: false) { _ in })
         }
-        let start = core.properties.lastCommitted
-        try decide(until: { members.allSatisfy { $0 === node || audit[$0.id]?.repairFrom ?? .zero > start } }) {
+        try decide(until: { audit.keeps(node.id, of: core.properties.committedConfiguration.membership) }) {
             $0.keep(node.id, of: $1.membership, at: $1.log.last.index.next, time: timeOfDay)
         }
         cluster.raft(node)?.perform(.trustState, under: audit)

@@ -62,7 +62,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case crashInTrial, rejectedAfterCrash
     // The audit.
     case scrubBegun, probationEnded, inheritedStateTrusted, releaseEstablished, quarantineBegun, repairBegun
-    case splitUndecided, stateKept
+    case splitUndecided, stateKept, sparedStateSaved
     // Restored volumes, and their outcomes.
     case restoredBesideOthers, restoredWhileDown, restoredEarlierIncarnation, restoredTogether
     case restoredBehindAcknowledged, restoreDetected, restoreUndetected

@@ -23,7 +23,7 @@ struct VerifyCommand: AsyncParsableCommand {
         example: "raftctl verify --timeout 10m")
 
     @Option(
-        help: ArgumentHelp("Compare nothing, but replace all other states with that of this voter.", valueName: "id"))
+        help: ArgumentHelp("Compare nothing, but repair the diverged states from that of this voter.", valueName: "id"))
     var keep: UInt64?
 
     @Flag(help: "First clear the warnings about repaired states, and allow another repair of each node.")
@@ -65,7 +65,7 @@ struct VerifyCommand: AsyncParsableCommand {
         switch global.output {
         case .text:
             try StandardOutput.write(
-                "the state of node \(node) is kept, and the others are being repaired from it: see raftctl status\n")
+                "the state of node \(node) is kept, and quarantined members are repaired from it: see raftctl status\n")
         case .json: try StandardOutput.write(json: ["kept": node.rawValue] as JSON)
         }
     }

@@ -1,6 +1,7 @@
 import RaftMembership
 import Testing
 
+@testable import CoreTestHelpers
 @testable import RaftCore
 
 @Suite("The decisions on diverged states")
@@ -49,8 +50,8 @@ struct AuditPolicyTests {
     @Test("A member that has got a kept state is released without a majority, and may repair the others (H4)")
     func keptSource() throws {
         var cluster = try AuditedCluster("vvvvv")
-        let membership = cluster.membership
-        cluster.membership.audit.keep(1, of: membership, at: 1, time: 1)
+        cluster.membership.audit.isUndecided = true
+        cluster.keep(1, at: 1)
         cluster.install(on: 2)
         cluster.compare("aabcd")
         #expect(cluster.audit[2]?.phase == .released)
@@ -147,8 +148,8 @@ struct AuditPolicyTests {
     @Test("A repaired member whose digest is not reproducible may repair the others (H4)")
     func incomparableSource() throws {
         var cluster = try AuditedCluster()
-        let membership = cluster.membership
-        cluster.membership.audit.keep(3, of: membership, at: 1, time: 1)
+        cluster.membership.audit.isUndecided = true
+        cluster.keep(3, at: 1)
         cluster.install(on: 1)
         cluster.compare("~~~", isScrub: true)
         #expect(cluster.audit[2]?.sources == [1, 3])
@@ -169,14 +170,48 @@ struct AuditPolicyTests {
     func keep() throws {
         var cluster = try AuditedCluster()
         cluster.compare("abb")
-        let membership = cluster.membership
-        cluster.membership.audit.overrule(1, at: 11)
-        cluster.membership.audit.keep(1, of: membership, at: 12, time: 1)
+        cluster.keep(1, at: 12)
         cluster.install(on: 2)
         cluster.compare("aaa")
         #expect(cluster.audit.verdicts.map(\.node) == [2, 3])
         #expect(cluster.audit.verdicts.map(\.phase) == [.released, .repairing])
     }
+
+    /// Returns the members that are repaired after an operator has kept the state of node 1.
+    private static func repairedByKeep(_ states: String, _ options: RaftOptions = RaftOptions()) throws -> [NodeID] {
+        var cluster = try AuditedCluster(options: options)
+        cluster.compare(states)
+        cluster.keep(1, at: 12)
+        #expect(cluster.audit.keeps(1, of: cluster.membership))
+        return cluster.audit.verdicts.filter { $0.phase == .repairing }.map(\.node)
+    }
+
+    @Test(
+        "Keeping a state spares the members outside quarantine, unless it is quarantined or no majority exists (H9)",
+        arguments: [("aab", [3]), ("abb", [2, 3]), ("abc", [2, 3])] as [(String, [NodeID])])
+    func spared(states: String, repaired: [NodeID]) throws { #expect(try Self.repairedByKeep(states) == repaired) }
+
+    /// Returns the decisions of nodes 2 and 3 after node 1 was kept against node 3, and the next one of node 2.
+    private static func decisionsAfterKeep(_ options: RaftOptions = RaftOptions()) throws -> [AuditPolicy.Action?] {
+        var cluster = try AuditedCluster(options: options)
+        cluster.withoutSnapshot = [2, 3]
+        cluster.compare("aab")
+        cluster.keep(1, at: 12)
+        return [cluster.decide(on: 2), cluster.decide(on: 3), cluster.decide(on: 2)]
+    }
+
+    @Test("A member that a repair spares takes one snapshot, so that no restart replays its log (H9)")
+    func sparedSnapshot() throws { #expect(try Self.decisionsAfterKeep() == [.takeSnapshot, nil, nil]) }
+
+    #if TestBuild
+    private static let rules: [RuleCheck] = [
+        (.repairAllOnKeep, { try repairedByKeep("aab", $0) == [3] }),
+        (.spareWithoutSnapshot, { try decisionsAfterKeep($0).first == .takeSnapshot }),
+    ]
+
+    @Test("A kept state that harms a correct member is noticed (H9)", arguments: rules.indices)
+    func caught(at position: Int) throws { try check(Self.rules[position]) }
+    #endif
 
     @Test("A snapshot retains the verdicts, and the position of the last copy (H4)")
     func encoding() throws {

@@ -19,6 +19,8 @@ struct AuditedCluster {
     var offline: Set<NodeID> = []
     /// The members that run, but have not applied the entry of any comparison.
     var hung: Set<NodeID> = []
+    /// The members that have no snapshot. The others have one of all that they have applied.
+    var withoutSnapshot: Set<NodeID> = []
     var disputedEntry: LogIndex?
     var now = Duration.seconds(1)
     private(set) var index = LogIndex.zero
@@ -82,6 +84,12 @@ struct AuditedCluster {
         Issue.record("the same digests keep changing the audit")
     }
 
+    /// Records that an operator keeps the state of a node.
+    mutating func keep(_ node: NodeID, at index: LogIndex) {
+        let members = membership
+        membership.audit.keep(node, of: members, at: index, time: 1)
+    }
+
     mutating func install(on node: NodeID) { copiedAt[node] = index + 5 }
 
     mutating func restart(_ node: NodeID) { digests[node] = nil }
@@ -104,6 +112,7 @@ struct AuditedCluster {
             status.membership = membership
             status.isMembershipCommitted = true
             status.appliedIndex = hung.contains(id) ? .zero : index + 5
+            status.snapshotIndex = withoutSnapshot.contains(id) ? .zero : status.appliedIndex
             status.copiedAt = copiedAt[id]
             status.executable = executables[id] ?? 1
             status.probationFrom = probations[id]

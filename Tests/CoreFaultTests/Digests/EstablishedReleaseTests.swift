@@ -148,8 +148,7 @@ struct EstablishedReleaseTests {
         cluster.upgrade(3, to: 1)
         cluster.compare("abb")
         #expect(cluster.audit.isUndecided)
-        let membership = cluster.membership
-        cluster.membership.audit.keep(1, of: membership, at: 11, time: 1)
+        cluster.keep(1, at: 11)
         cluster.copiedAt = [2: 12, 3: 12]
         cluster.compare("aba")
         #expect(cluster.audit.verdicts.map(\.phase) == [.released, .released])
@@ -437,8 +436,8 @@ struct EstablishedReleaseTests {
     func keep() throws {
         var cluster = try AuditedCluster()
         cluster.executables[1] = 2
-        let membership = cluster.membership
-        cluster.membership.audit.keep(1, of: membership, at: 1, time: 1)
+        cluster.membership.audit.isUndecided = true
+        cluster.keep(1, at: 1)
         cluster.settle()
         #expect(cluster.audit.establishedRelease == 2)
     }

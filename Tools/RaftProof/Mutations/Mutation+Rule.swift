@@ -110,6 +110,8 @@ extension Mutation {
         case .trustOneOldVoter, .ignoreDifferentRefusals: "C16"
         case .repeatProbation: "H7"
         case .purgeInRepair: "H4"
+        case .repairAllOnKeep: "H4"
+        case .spareWithoutSnapshot: "H4"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .skipElectionBackoff: "V18"

@@ -67,6 +67,10 @@ package enum MutationCatalogue {
         .repeatProbation,
         // Needs the source of a repair to fail before the next comparison, beside a voter that lags.
         .purgeInRepair,
+        // An operator keeps a state only in phase 3, when no further node fails.
+        .repairAllOnKeep,
+        // A replay diverges only on the one node that is made to.
+        .spareWithoutSnapshot,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -127,6 +131,8 @@ package enum MutationCatalogue {
         .promoteUnfitLearner: "EligibilityTests",
         .repeatProbation: "EstablishedReleaseTests",
         .purgeInRepair: "QuarantineTests",
+        .repairAllOnKeep: "AuditPolicyTests",
+        .spareWithoutSnapshot: "AuditPolicyTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }
