@@ -108,8 +108,9 @@ package struct Eligibility: Hashable, Sendable {
 
     /// Returns whether a learner that has caught up may get a vote.
     ///
-    /// It must serve, because only that proves that its state machine has got through the log. But while no voter
-    /// works, a new member may be unable to do better, and an operator must still be able to replace a host.
+    /// It must serve, because only that proves that its state machine has got through the log. But while the state
+    /// machine of every voter is at fault, a new member may be unable to do better, and an operator must still be able
+    /// to replace a host.
     /// - Parameter voters: The voters that respond and get entries, including the leader.
     package func mayBePromoted(beside voters: [Eligibility]) -> Bool {
         guard grade > .barred, !faults.contains(.fullDisk), !fitness.isStopping else { return false }
@@ -117,11 +118,14 @@ package struct Eligibility: Hashable, Sendable {
         guard hasSpace || !voters.contains(where: \.hasSpace) else { return false }
         if serves { return true }
         // A voter that is shutting down is expected to work again after its restart.
-        guard voters.allSatisfy({ $0.grade <= .impaired && !$0.fitness.isStopping }) else { return false }
+        guard voters.allSatisfy({ $0.hasFaultyStateMachine && !$0.fitness.isStopping }) else { return false }
         if faults.contains(.halted) { return voters.contains { $0.faults.contains(.halted) } }
         // A learner that stores has the configuration, and so knows whether its release needs a comparison (H7).
         return fitness.stores && !fitness.runsOtherRelease
     }
+
+    /// Whether its state machine itself is at fault. One that only waits for a stalled disk resumes with that disk.
+    private var hasFaultyStateMachine: Bool { !hasIntactState || fitness.isHung && !faults.contains(.stalledDisk) }
 
     /// Whether it has no fault, and has proven that it stores and serves. The autopilot promotes no other (rule M13).
     package var isFit: Bool { stores && serves }

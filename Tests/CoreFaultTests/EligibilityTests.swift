@@ -156,6 +156,7 @@ struct EligibilityTests {
     private static let rules: [RuleCheck] = [
         (.campaignWhileHung, { try campaign(.hung, $0) == .last }),
         (.preVoteWithStalledDisk, { try !grantsPreVotes(.stalledDisk, $0) }),
+        (.promoteInDiskPause, { try !isPromotedInDiskPause(areVotersHung: false, $0) }),
         (.promoteUnfitLearner, { try !isPromoted(.hung, $0) }),
     ]
 
@@ -234,6 +235,32 @@ struct EligibilityTests {
         voter.isStopping = areStopping
         voter.isHung = !areStopping
         #expect(Eligibility([], learner).mayBePromoted(beside: [Eligibility([], voter)]) == !areStopping)
+    }
+
+    /// Returns whether a hung learner is promoted while the disks of both voters stall.
+    private static func isPromotedInDiskPause(areVotersHung: Bool, _ options: RaftOptions = RaftOptions()) throws
+        -> Bool
+    {
+        var leader = try leader(.hung, isLearner: true, options)
+        leader.updateCondition { $0.fitness.isHung = areVotersHung }
+        leader.propose([[1]])
+        leader.now = leader.now + leader.engine.options.diskStall + 1
+        for id: UInt64 in [2, 3] {
+            let peer = leader.progress(of: id)
+            var reply = HeartbeatReply(
+                term: 2, stream: peer.stream, round: 1, hasMatch: true, accepted: peer.matchIndex,
+                matched: peer.matchIndex, faults: id == 2 ? .stalledDisk : [])
+            reply.fitness.isHung = id == 3 || areVotersHung
+            leader.receive(.heartbeatReply(reply), from: id)
+        }
+        leader.beat([])
+        try #require(leader.engine.role == .leader)
+        return leader.engine.membership.isVoter(3)
+    }
+
+    @Test("A pause of the voters' disks does not let a hung learner be promoted (H8)", arguments: [false, true])
+    func diskPause(areVotersHung: Bool) throws {
+        #expect(try !Self.isPromotedInDiskPause(areVotersHung: areVotersHung))
     }
 
     @Test("A halted learner is promoted once no voter works, so that a member can be replaced (H8)")

@@ -78,6 +78,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case countRespondingVoters, claimNoTolerance, reportTooRarely, skipPulse
     // Eligibility.
     case campaignWhileHung, preVoteWithStalledDisk, promoteUnfitLearner
+    case promoteInDiskPause
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound,

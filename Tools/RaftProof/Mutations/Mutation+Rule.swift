@@ -112,6 +112,7 @@ extension Mutation {
         case .purgeInRepair: "H4"
         case .repairAllOnKeep: "H4"
         case .spareWithoutSnapshot: "H4"
+        case .promoteInDiskPause: "H8"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .skipElectionBackoff: "V18"

@@ -71,6 +71,8 @@ package enum MutationCatalogue {
         .repairAllOnKeep,
         // A replay diverges only on the one node that is made to.
         .spareWithoutSnapshot,
+        // Needs a hung learner that awaits its vote during a pause of all disks.
+        .promoteInDiskPause,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -133,6 +135,7 @@ package enum MutationCatalogue {
         .purgeInRepair: "QuarantineTests",
         .repairAllOnKeep: "AuditPolicyTests",
         .spareWithoutSnapshot: "AuditPolicyTests",
+        .promoteInDiskPause: "EligibilityTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }
