@@ -58,6 +58,60 @@ struct CatchingUpTests {
         #expect(leader.engine.membership.voters == [1, 2, 3, 4] && !leader.engine.membership.isJoint)
     }
 
+    /// Returns the number of steps after which a change gives up on a learner that has the log, but does not serve;
+    /// nil if it still waits after 60, which take six times as long as it waits for a learner without progress.
+    /// - Parameters:
+    ///   - applied: The entries that the learner applies in each step, of a backlog of 100.
+    ///   - committed: The entries that the leader commits in each step.
+    private static func stepsUntilGivenUp(applied: Int, committed: Int, _ options: RaftOptions = RaftOptions()) throws
+        -> Int?
+    {
+        var leader = try TestEngine.leader(with: [2, 3], options: options)
+        leader.propose([[UInt8]](repeating: [1], count: 100))
+        leader.settle([2, 3])
+        leader.change(TestEngine.added(4))
+        leader.settle([2, 3])
+        let limit = 20 * leader.engine.options.electionTimeout.upperBound + 3 * leader.engine.options.healthDeadline
+        for step in 1...60 {
+            if committed > 0 {
+                leader.propose([[UInt8]](repeating: [1], count: committed))
+                leader.settle([2, 3])
+            }
+            let end = leader.now + limit / 10
+            while leader.now < end {
+                let last = leader.engine.log.last.index
+                leader.receive(leader.matched(last, by: 4), from: 4)
+                var reply = HeartbeatReply(
+                    term: 2, stream: leader.progress(of: 4).stream, round: 1, hasMatch: true, accepted: last,
+                    matched: last)
+                reply.fitness.serves = false
+                leader.receive(.heartbeatReply(reply), from: 4)
+                leader.step(.learnerApplied(TestEngine.member(4), through: LogIndex(UInt64(step * applied))))
+                if !leader.beat([2, 3]).outcomes.isEmpty { return step }
+            }
+        }
+        return nil
+    }
+
+    @Test("A change waits for as long as its learner works off a backlog (P7)", arguments: [(1, 0), (3, 2)])
+    func applying(applied: Int, committed: Int) throws {
+        #expect(try Self.stepsUntilGivenUp(applied: applied, committed: committed) == nil)
+    }
+
+    @Test(
+        "A change gives up on a learner that applies nothing, or less than is committed (P7)",
+        arguments: [(0, 0), (5, 6)])
+    func notApplying(applied: Int, committed: Int) throws {
+        #expect(try Self.stepsUntilGivenUp(applied: applied, committed: committed) != nil)
+    }
+
+    #if TestBuild
+    @Test("A change that ignores the progress of a learner's state machine is noticed (P7)")
+    func caught() throws {
+        try check((.ignoreApplyingLearner, { try Self.stepsUntilGivenUp(applied: 1, committed: 0, $0) == nil }))
+    }
+    #endif
+
     @Test("A slow learner becomes a voter once it has caught up, even if no command is proposed (D§4.2.1)")
     func slowInAQuietCluster() throws {
         var leader = try Self.joining()

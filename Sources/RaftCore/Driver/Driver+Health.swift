@@ -15,6 +15,9 @@ extension Driver {
         if engine.knownPeers.doubts(sender), let time = health.proofOfStoring(by: sender, at: now) {
             step(.peerStores(sender, reportedAfter: time))
         }
+        if engine.change != nil, !engine.membership.isVoter(sender) {
+            step(.learnerApplied(sender, through: report.appliedIndex))
+        }
     }
 
     /// Brings this node's standing and its assessment of the cluster up to date, and sends the reports that are due.

@@ -125,6 +125,8 @@ package enum Input: Sendable {
     indirect case peerRolledBack(Member, evidence: String)
     /// This member says that it stores (rule H1), in a report that it has made after this time by this node's clock.
     case peerStores(Member, reportedAfter: Instant)
+    /// This learner has reported that it has applied the entries up to this one.
+    case learnerApplied(Member, through: LogIndex)
     /// A message of this term arrived that only a newer release can read (rule L13).
     indirect case futureMessage(NodeID, Term, String)
     /// The time in `RaftEngine.nextDeadline` has come.

@@ -205,6 +205,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .reached(let member, let versions, let isEmpty): reached(member, knowing: versions, isEmpty: isEmpty)
         case .peerRolledBack(let peer, let evidence): recordRollback(of: peer, evidence: evidence)
         case .peerStores(let peer, let time): knownPeers.endDoubt(about: peer, raisedBefore: time)
+        case .learnerApplied(let learner, let index): learnerApplied(learner, through: index)
         case .disconnected(let id):
             knownPeers.forgetVersions(of: id)
             joining.discardAnswer(of: id)

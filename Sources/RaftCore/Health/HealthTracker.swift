@@ -278,7 +278,8 @@ final class HealthTracker {
         informed += peers
         return peers.map { peer in
             var report = StandingReport(
-                sent: StandingReport.Stamp(start: engine.startID, time: now), standing: standing)
+                sent: StandingReport.Stamp(start: engine.startID, time: now), standing: standing,
+                appliedIndex: engine.appliedIndex)
             if let contact = contacts[peer.id] {
                 report.echo = contact.report.sent
                 report.echoDelay = now - contact.received

@@ -28,6 +28,8 @@ package struct StandingReport: Hashable, Sendable {
     /// The nanoseconds since the echoed report arrived. The rest of the echo's age is the round trip.
     package var echoDelay: UInt64 = 0
     package var standing: Standing
+    /// The last entry that the sender has applied. It shows the progress of a learner that does not serve yet.
+    package var appliedIndex = LogIndex.zero
     package var leading: Leading?
 }
 
@@ -40,7 +42,7 @@ extension StandingReport {
     var maximumSize: Int {
         let assessment = leading?.assessment ?? Assessment()
         func size(of standing: Standing) -> Int { 13 + 8 * standing.reaches.count + (standing.zone?.utf8.count ?? 0) }
-        let fixed = 78 + size(of: standing) + 8 * assessment.unlinked.count
+        let fixed = 86 + size(of: standing) + 8 * assessment.unlinked.count
         return assessment.standings.reduce(fixed) { $0 + size(of: $1) }
     }
 
@@ -65,6 +67,7 @@ extension StandingReport {
         }
         writer.write(echoDelay)
         write(standing: standing)
+        writer.write(appliedIndex.rawValue)
         writer.write(leading != nil)
         guard let leading else { return }
         writer.write(leading.term.rawValue)
@@ -99,7 +102,8 @@ extension StandingReport {
             return Standing(of: node, stores: stores, serves: serves, reaches: reaches, zone: zone.isEmpty ? nil : zone)
         }
         var report = Self(
-            sent: try readStamp(), echo: try readStamp(), echoDelay: try reader.read(), standing: try readStanding())
+            sent: try readStamp(), echo: try readStamp(), echoDelay: try reader.read(), standing: try readStanding(),
+            appliedIndex: LogIndex(try reader.readBounded()))
         guard try reader.readBool() else { return report }
         var leading = Leading(
             term: Term(try reader.readBounded()), lastIndex: LogIndex(try reader.readBounded()),

@@ -49,6 +49,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked
     case ignoreSurvivors, hideSurvivor, bootstrapWithoutListening, serveRestoreAtOnce, leaveReturnedWithoutVote
     case moveUnchecked, keepSuspect, ignoreLaterRun, keepEarlierIncarnation
+    case ignoreApplyingLearner
     case giveUpVoteForLaterRun, trustRolledBackConfiguration, electOlderCopy
     case rejectRolledBackPeer, forgetLaterRuns, doubtIndispensableVoter
     // The autopilot and discovery.

@@ -113,6 +113,7 @@ extension Mutation {
         case .repairAllOnKeep: "H4"
         case .spareWithoutSnapshot: "H4"
         case .promoteInDiskPause: "H8"
+        case .ignoreApplyingLearner: "P7"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .skipElectionBackoff: "V18"

@@ -73,6 +73,8 @@ package enum MutationCatalogue {
         .spareWithoutSnapshot,
         // Needs a hung learner that awaits its vote during a pause of all disks.
         .promoteInDiskPause,
+        // Not a safety rule: a call ends as unknown sooner.
+        .ignoreApplyingLearner,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -136,6 +138,7 @@ package enum MutationCatalogue {
         .repairAllOnKeep: "AuditPolicyTests",
         .spareWithoutSnapshot: "AuditPolicyTests",
         .promoteInDiskPause: "EligibilityTests",
+        .ignoreApplyingLearner: "CatchingUpTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

@@ -218,6 +218,7 @@ extension RaftEngine {
             // A learner that an earlier call has given up on gets the whole time again.
             for slot in progress.indices {
                 peers[slot].times.advanced = now
+                peers[slot].catchUp.forgetBacklog()
             }
         }
         leadership.change?.goal = goal

@@ -7,6 +7,29 @@ package struct CatchUp: Hashable, Sendable {
     var roundEnd: LogIndex?
     var rounds = 0
     package internal(set) var isDone = false
+    /// The last entry that the learner has reported as applied.
+    private var applied = LogIndex.zero
+    /// The committed entries that it had yet to apply when it was last given a goal.
+    private var backlog: Range<LogIndex>?
+
+    /// Records how far the learner has applied, and returns whether that brings it closer to serving.
+    ///
+    /// It works off one backlog at a time, and each must be smaller than the last. So a learner that applies more
+    /// slowly than the leader commits does not keep a change waiting for ever.
+    mutating func recordApplied(through index: LogIndex, of commitIndex: LogIndex) -> Bool {
+        guard index > applied else { return false }
+        applied = index
+        let next = index..<max(index, commitIndex)
+        if let backlog {
+            if index < backlog.upperBound { return true }
+            guard next.upperBound - next.lowerBound < backlog.upperBound - backlog.lowerBound else { return false }
+        }
+        backlog = next
+        return true
+    }
+
+    /// Lets the next backlog have any size, because a new call waits for the learner.
+    mutating func forgetBacklog() { backlog = nil }
 }
 
 // Learners catch up before they become voters (D§4.2.1).
@@ -60,6 +83,15 @@ extension RaftEngine {
         return false
     }
 
+    /// Counts it as progress that a learner applies its backlog, because it must serve before it votes (rule H8).
+    mutating func learnerApplied(_ learner: Member, through index: LogIndex) {
+        guard let slot = peerSlot(of: learner) else { return }
+        let commitIndex = commitIndex
+        if peers[slot].catchUp.recordApplied(through: index, of: commitIndex) {
+            peers[slot].times.advanced = now
+        }
+    }
+
     /// Whether the pending change waits for this learner.
     func isAwaited(_ slot: Int) -> Bool {
         guard let goal = change?.goal else { return false }
@@ -67,8 +99,8 @@ extension RaftEngine {
         return goal.voters.contains(peer.id) && !membership.isVoter(peer.id) && !isPromotable(peer)
     }
 
-    /// Whether an awaited learner has acknowledged nothing new for a long time. One that has caught up also gets the
-    /// time to prove that it serves.
+    /// Whether an awaited learner has made no progress in storing or applying for a long time. One that has caught up
+    /// also gets the time to prove that it serves.
     func isStuck(_ slot: Int) -> Bool {
         let proof = keepsUp(slot) ? 3 * options.healthDeadline : 0
         return now - peers[slot].times.advanced > 20 * options.electionTimeout.upperBound + proof
