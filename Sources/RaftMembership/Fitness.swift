@@ -26,6 +26,9 @@ package struct Fitness: Hashable, Sendable {
     package var isOnProbation = false
     /// Whether its configuration records an established release, and it runs another executable (rule T4).
     package var runsOtherRelease = false
+    /// The number of other voters to which it has connected itself, up to 255. As a leader it would take commands only
+    /// from these (rules N6, W9).
+    package var dialledVoters: UInt8 = 0
 
     package init(
         writeMicroseconds: UInt32 = 0, priority: UInt8 = 10, isStopping: Bool = false, hasSlowDisk: Bool = false,

@@ -15,6 +15,8 @@ package struct LeaderView: Hashable, Sendable {
         package var fitness = Fitness()
         package var faults = MemberFaults()
         package var isReceivingSnapshot = false
+        /// Whether this leader has connected to it. Otherwise it takes no commands from it (rule W9).
+        package var isDialled = true
         /// Whether it is a voter that has reported no obstacle to leading, such as a halt or a shutdown.
         package var mayLead = false
         /// The time between the last heartbeat that it has answered and that answer.

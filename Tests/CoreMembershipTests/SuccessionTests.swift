@@ -88,6 +88,50 @@ struct SuccessionTests {
         #expect(leader.lead(seconds: 2, hearing: [lagging, Self.low]).map(\.target) == [3])
     }
 
+    /// Returns the first voter to which node 1 transfers leadership within 20 seconds.
+    /// - Parameters:
+    ///   - undialled: The voters to which node 1 cannot connect.
+    ///   - counts: The number of voters to which nodes 2 and 3 can connect.
+    private static func firstTarget(
+        undialled: [UInt64], counts: [UInt8], priority: Int = 10, _ options: RaftOptions = RaftOptions()
+    ) throws -> NodeID? {
+        var options = options
+        options.electionPriority = priority
+        var leader = try TestEngine.leader(with: [2, 3], options: options)
+        for id: UInt64 in [2, 3] {
+            leader.step(undialled.contains(id) ? .disconnected(NodeID(id)) : .reached(TestEngine.member(id)))
+        }
+        leader.updateCondition { $0.fitness.dialledVoters = UInt8(2 - undialled.count) }
+        let reports = counts.map { count in
+            var fitness = Fitness()
+            fitness.dialledVoters = count
+            return fitness
+        }
+        return leader.lead(seconds: 20, hearing: reports).first?.target
+    }
+
+    @Test(
+        "A leader that cannot connect to a voter hands over only to another one that connects to more (T3, W9)",
+        arguments: [
+            ([2], [2, 2], 3), ([2, 3], [1, 2], 3), ([2, 3], [0, 0], nil), ([2], [1, 1], nil), ([2], [2, 1], nil),
+        ] as [([UInt64], [UInt8], NodeID?)])
+    func undialled(voters: [UInt64], counts: [UInt8], successor: NodeID?) throws {
+        #expect(try Self.firstTarget(undialled: voters, counts: counts) == successor)
+    }
+
+    @Test("Leadership does not return to a higher priority that can connect to fewer voters (T3)")
+    func priorityWithoutLinks() throws {
+        #expect(try Self.firstTarget(undialled: [], counts: [1, 1], priority: 0) == nil)
+        #expect(try Self.firstTarget(undialled: [], counts: [1, 2], priority: 0) == 3)
+    }
+
+    #if TestBuild
+    @Test("A leader that keeps its followers from serving is noticed (T3)")
+    func caughtUndialled() throws {
+        try check((.leadWithoutDialling, { try Self.firstTarget(undialled: [2], counts: [2, 2], $0) == 3 }))
+    }
+    #endif
+
     /// Returns the first voter to which node 1, the leader of five, transfers leadership within 20 seconds.
     /// - Parameter reached: The voters that node 2 reaches. It has the default priority, and nodes 3 to 5 the lowest.
     private func firstTarget(

@@ -32,6 +32,7 @@ extension Driver {
         observer.probation = health.probation
         observer.isUnlinked = health.isUnlinked && health.abilities.serves
         guard !engine.hasFailed else { return }
+        let dialledVoters = engine.membership.voters.count { $0 != host.node && engine.hasReached($0) }
         updateCondition {
             // A missing link to this leader says nothing about how well this node could lead.
             $0.fitness.stores = health.abilities.stores
@@ -39,6 +40,7 @@ extension Driver {
             $0.fitness.isHung = health.abilities.isHung
             $0.fitness.isOnProbation = health.probation.start != nil
             $0.fitness.runsOtherRelease = runsOtherRelease
+            $0.fitness.dialledVoters = UInt8(clamping: dialledVoters)
         }
         if let leader = engine.leader {
             succession.recordLeader(leader.id)

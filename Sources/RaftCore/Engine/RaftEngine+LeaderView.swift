@@ -35,6 +35,7 @@ extension RaftEngine {
         peer.fitness = progress.fitness
         peer.faults = faults(of: slot)
         peer.isReceivingSnapshot = progress.mode == .snapshot
+        peer.isDialled = hasReached(progress.member.id)
         peer.mayLead = mayLead(slot)
         peer.roundTrip = .nanoseconds(progress.times.roundTrip ?? 0)
         return peer

@@ -13,7 +13,7 @@ struct SuccessionPolicy {
     }
 
     /// The way in which a voter would be a better leader, the most urgent first.
-    private enum Advantage: Comparable { case release, service, space, disk, priority }
+    private enum Advantage: Comparable { case release, service, space, links, disk, priority }
 
     /// The wait after a transfer, successful or not. One that fails blocks proposals for a moment.
     private struct Backoff {
@@ -86,6 +86,11 @@ struct SuccessionPolicy {
             guard age >= timeout * 10, view.time >= backoff.end else { return nil }
             backoff.start(at: view.time, unit: timeout)
             reason = "this node is low on space"
+        case .links:
+            // After a restart, connections in the two directions are made a moment apart.
+            guard age >= successionDelay, view.time >= backoff.end else { return nil }
+            backoff.start(at: view.time, unit: timeout)
+            reason = "it can connect to \(other.dialledVoters) voters, and this node only to \(own.dialledVoters)"
         case .disk, .priority:
             // The next leader would send its own snapshot from the beginning, which only a slow disk is worth.
             let sendsSnapshot = view.peers.contains { $0.isReceivingSnapshot && $0.responds }
@@ -119,8 +124,8 @@ struct SuccessionPolicy {
     /// Returns why a peer would be a better leader than this node; nil if it would not.
     ///
     /// The criteria are, in this order: it serves, has disk space, runs the established release while that is
-    /// preferred, has a much faster disk, and has a higher priority. A peer that is worse by an earlier one would only
-    /// transfer leadership back.
+    /// preferred, can connect to more voters, has a much faster disk, and has a higher priority. A peer that is worse
+    /// by an earlier one would only transfer leadership back.
     private func advantage(of peer: LeaderView.Peer, in view: LeaderView) -> Advantage? {
         let own = view.fitness
         let other = peer.fitness
@@ -132,9 +137,24 @@ struct SuccessionPolicy {
         guard !other.isLowOnSpace else { return nil }
         if own.isLowOnSpace { return .space }
         guard own.runsOtherRelease || !other.runsOtherRelease || !view.prefersEstablishedRelease else { return nil }
+        if dialsMoreVoters(peer, in: view) { return .links }
+        guard other.dialledVoters >= own.dialledVoters else { return nil }
         guard !other.isDelayed, view.successors.contains(where: { $0.member == peer.member }) else { return nil }
         if isDiskTheBottleneck(view) { return hasMuchFasterDisk(peer, in: view) ? .disk : nil }
         return isPreferred(peer, in: view) ? .priority : nil
+    }
+
+    /// Returns whether a third voter does not serve because this leader cannot connect to it, and a peer can connect to
+    /// more voters.
+    ///
+    /// Each such transfer raises the leader's count, so leadership comes to rest however many hosts have that fault. If
+    /// the peer is the only such voter, the fault may be its own, and then no member could relay requests to it.
+    private func dialsMoreVoters(_ peer: LeaderView.Peer, in view: LeaderView) -> Bool {
+        peer.fitness.dialledVoters > view.fitness.dialledVoters
+            && view.peers.contains { other in
+                other.member != peer.member && other.responds && !other.isDialled
+                    && view.membership.isVoter(other.member)
+            }
     }
 
     // MARK: A quorum that cannot store

@@ -65,6 +65,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Transfer.
     case transferToLaggard, transferForEver
     case keepPriority, preferLastOldVoter
+    case leadWithoutDialling
     // Disk.
     case leadWithHungDisk, reportBeforeCommit, retryFailedSync, skipChecksums
     case transferToFull, stayFull, writePastRejected, stepDownWithoutSuccessor

@@ -126,6 +126,7 @@ package enum MessageCodec {
                 fitness.stores, fitness.serves, third: fitness.runsOtherRelease, fourth: fitness.isHung,
                 fifth: fitness.isOnProbation)
             writer.write(fitness.writeMicroseconds)
+            writer.write(fitness.dialledVoters)
             if hasSpace {
                 writer.write(message.availableKibibytes)
                 writer.write(message.entriesSinceMeasurement)
@@ -291,6 +292,7 @@ package enum MessageCodec {
             (fitness.stores, fitness.serves, fitness.runsOtherRelease, fitness.isHung, fitness.isOnProbation) =
                 try reader.readFiveFlags()
             fitness.writeMicroseconds = try reader.read()
+            fitness.dialledVoters = try reader.read()
             return fitness
         }
         func readRequest(_ reader: inout ByteReader) throws(WireError) -> MemberRequest? {

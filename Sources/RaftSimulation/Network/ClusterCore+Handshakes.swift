@@ -29,8 +29,8 @@ extension ClusterCore {
         here.connected(other.member, clientAddresses: other.clientAddresses)
         there.connected(own.member, clientAddresses: own.clientAddresses)
         // Each finds the other at its address.
-        here.reached(other.member, processRun: there.processRun)
-        there.reached(own.member, processRun: here.processRun)
+        if first.canDial { here.reached(other.member, processRun: there.processRun) }
+        if second.canDial { there.reached(own.member, processRun: here.processRun) }
     }
 
     /// Tells each process about changes among the namesakes that it is in contact with (rule M9).

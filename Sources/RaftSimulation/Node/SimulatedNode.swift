@@ -25,6 +25,8 @@ final class SimulatedNode: @unchecked Sendable {
     var starts = 0
     var fate = Fate.fine
     var pausedUntil: Instant?
+    /// Whether its host can open connections. It accepts those of others in any case.
+    var canDial = true
     /// The queues whose jobs do not begin, because its disk or its state machine hangs.
     var hungQueues: [QueuePurpose] = []
     /// Corruption of its data that the node cannot know of, until it is repaired.

@@ -114,6 +114,7 @@ extension Mutation {
         case .spareWithoutSnapshot: "H4"
         case .promoteInDiskPause: "H8"
         case .ignoreApplyingLearner: "P7"
+        case .leadWithoutDialling: "T3"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .skipElectionBackoff: "V18"
@@ -230,6 +231,7 @@ extension Mutation {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
             .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
+            .leadWithoutDialling,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

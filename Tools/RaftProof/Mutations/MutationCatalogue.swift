@@ -75,6 +75,8 @@ package enum MutationCatalogue {
         .promoteInDiskPause,
         // Not a safety rule: a call ends as unknown sooner.
         .ignoreApplyingLearner,
+        // In a random run, every host that accepts a connection can open one too.
+        .leadWithoutDialling,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -139,6 +141,7 @@ package enum MutationCatalogue {
         .spareWithoutSnapshot: "AuditPolicyTests",
         .promoteInDiskPause: "EligibilityTests",
         .ignoreApplyingLearner: "CatchingUpTests",
+        .leadWithoutDialling: "SuccessionTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

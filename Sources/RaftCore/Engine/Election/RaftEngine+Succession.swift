@@ -65,7 +65,8 @@ extension RaftEngine {
             isUpToDate(slot), peer.grade > .impaired, peer.serves, peer.hasSpace, hasPreferredRelease, peer.stores,
             !fitness.isSlow,
         ]
-        return merits.map { $0 ? 1 : 0 } + [UInt64(fitness.priority), peers[slot].matchIndex.rawValue]
+        let counts = [UInt64(fitness.dialledVoters), UInt64(fitness.priority), peers[slot].matchIndex.rawValue]
+        return merits.map { $0 ? 1 : 0 } + counts
     }
 
     /// Returns whether a peer has all committed entries, or gets them within an election timeout. Under load, a healthy
