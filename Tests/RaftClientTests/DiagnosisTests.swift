@@ -164,6 +164,38 @@ struct DiagnosisTests {
         #expect(diagnosis.lastResort?.command?.hasSuffix("FILE --survivor 2") == true)
     }
 
+    /// Returns cold copies of five nodes, each taken after that node had given up its vote, and node 5 last.
+    private static func coldCopies(isLastCommitted: Bool) throws -> SampleCluster {
+        var cluster = try SampleCluster(voters: [1, 2, 3, 4, 5])
+        let records = cluster.view().own.status.membership.members
+        for id in records.map(\.member.id) {
+            let membership = try Membership(members: records, voters: records.map(\.member.id).filter { $0 != id })
+            cluster = cluster.with(id) { report in
+                report?.status.role = .learner
+                report?.status.leader = nil
+                report?.status.membership = membership
+                report?.status.isMembershipCommitted = id != 5 || isLastCommitted
+                report?.lastEntry = LogID(term: 3, index: LogIndex(10 * id.rawValue))
+            }
+        }
+        return cluster
+    }
+
+    @Test("If no node can be elected, the advice is a recovery of the newest data, and not to wait (M15, Q1)")
+    func noCandidate() throws {
+        let diagnosis = Diagnosis(try Self.coldCopies(isLastCommitted: true).view(of: 3))
+        #expect(diagnosis.headline.hasSuffix("no node can be elected"))
+        #expect(diagnosis.problems.first?.message.hasSuffix("node 5 has the newest data") == true)
+        #expect(diagnosis.lastResort?.advice.contains("recover node 5") == true)
+    }
+
+    @Test("No recovery is advised while a node can still be elected (V12)")
+    func lastCandidate() throws {
+        let diagnosis = Diagnosis(try Self.coldCopies(isLastCommitted: false).view(of: 3))
+        #expect(diagnosis.headline.hasSuffix("no node leads"))
+        #expect(diagnosis.lastResort == nil)
+    }
+
     @Test("Neither side of a rejected handshake is told to start the other one (M10)", arguments: [false, true])
     func rejected(isAskedNodeOlder: Bool) throws {
         let cluster = try SampleCluster().killing(3).with(1) { report in

@@ -295,6 +295,18 @@ extension Diagnosis.Problem {
         kind: .noLeader, severity: .critical, node: nil, message: "a majority of the voters runs, but none leads",
         advice: "wait for the election; if it does not complete, the logs of the nodes say why", command: watch)
 
+    /// - Parameter newest: The running member with the newest log.
+    static func noCandidate(newest: NodeID, areAllRunning: Bool) -> Self {
+        Self(
+            kind: .noLeader, severity: .critical, node: nil,
+            message: "each running member has given up its vote, or has an older log than the voters that it knows; "
+                + "node \(newest) has the newest data",
+            advice: areAllRunning
+                ? "if the data directories are copies and the latest ones still exist, put those back"
+                : "start the other members",
+            command: watch)
+    }
+
     static func noQuorum(missing: [NodeID]) -> Self {
         noQuorum(
             missing: missing,

@@ -77,6 +77,9 @@ extension Diagnosis {
             }
             return ("the quorum is lost", .noQuorum(missing: missing))
         }
+        if let nodes = unelectableMembers, let newest = nodes.first {
+            return ("no node can be elected", .noCandidate(newest: newest, areAllRunning: nodes.count == members.count))
+        }
         guard let leader else { return ("no node leads", .noLeader) }
         if let awaited = membership.awaitedVoters {
             return ("it is new, and has \(membership.voters.count) of the \(awaited) voters that it needs", nil)

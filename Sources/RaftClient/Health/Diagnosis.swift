@@ -153,22 +153,48 @@ package struct Diagnosis: Sendable {
     /// Whether a majority of the voters runs. It chooses between explanations, and promises nothing.
     var hasQuorum: Bool { spareVoters { $0.silence == nil && !$0.hasLostData } >= 0 }
 
+    /// The running members, those with the newest logs first, if none of them can be elected; otherwise nil.
+    ///
+    /// No run of Raft leads there, but copies of data directories from different moments do. With the autopilot, each
+    /// cold copy is of a node that has just given up its vote (rule M15).
+    var unelectableMembers: [NodeID]? {
+        let reports = members.filter { $0.silence == nil }.compactMap(\.report)
+        let logs = reports.compactMap { report in report.lastEntry.map { (node: report.status.node, last: $0) } }
+        guard leader == nil, logs.count == members.count(where: { $0.silence == nil }) else { return nil }
+        let canOneWin = zip(reports.map(\.status), logs).contains { status, own in
+            // Until its demotion is committed, a node still campaigns (rule V12).
+            guard status.membership.isVoter(status.node) || !status.isMembershipCommitted else { return false }
+            return status.membership.quorum.isSatisfied { slot in
+                !logs.contains { $0.node == status.membership.members[slot].member.id && $0.last > own.last }
+            }
+        }
+        return canOneWin ? nil : logs.sorted { ($1.last, $0.node) < ($0.last, $1.node) }.map(\.node)
+    }
+
     /// The recovery from quorum loss that may lose writes. It is shown after all problems, whose remedies lose none.
     package var lastResort: (advice: String, command: String?)? {
-        guard !members.isEmpty, !hasQuorum, !view.reports.contains(where: knowsLaterMembers) else { return nil }
-        let advice =
-            "only if the missing nodes are lost for ever, follow “Quorum loss” in the guide “Troubleshooting”. "
+        let guide = "follow “Quorum loss” in the guide “Troubleshooting”. "
+        guard !members.isEmpty else { return nil }
+        if let nodes = unelectableMembers, nodes.count == members.count, let newest = nodes.first {
+            return recovery("otherwise recover node \(newest), and " + guide, from: nodes, on: "stopped node \(newest)")
+        }
+        guard !hasQuorum, !view.reports.contains(where: knowsLaterMembers) else { return nil }
         let survivors = members.filter { $0.silence == nil && !$0.hasLostData }.map(\.id)
+        let advice = "only if the missing nodes are lost for ever, " + guide
+        return recovery(advice, from: survivors, on: "a stopped survivor")
+    }
+
+    private func recovery(_ advice: String, from survivors: [NodeID], on node: String)
+        -> (advice: String, command: String?)
+    {
         guard let deployment = survivors.first.map(view.deployment(of:)) else {
             return (advice + "No member that this node reaches has the data", nil)
         }
         guard deployment.manager != .embedded else {
             let command = "the command recover of the program that embeds the node (see runRaftCommand)"
-            return (advice + "On a stopped survivor, \(command) shows what would be lost", nil)
+            return (advice + "On \(node), \(command) shows what would be lost", nil)
         }
-        let place =
-            deployment.manager == .kubernetes
-            ? "In another pod with the volume of a stopped survivor" : "On a stopped survivor"
+        let place = deployment.manager == .kubernetes ? "In another pod with the volume of \(node)" : "On \(node)"
         let command = "\(deployment.daemon) recover --config FILE" + survivors.map { " --survivor \($0)" }.joined()
         return (advice + "\(place), this shows what would be lost", command)
     }

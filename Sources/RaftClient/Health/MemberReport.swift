@@ -35,6 +35,8 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var state: MemberState
     /// The entry that its state machine applies, or must apply next; nil unless it is lagging.
     package var currentEntry: LogIndex?
+    /// The last entry of its log.
+    package var lastEntry: LogID?
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
     package var isDiskStalled = false
     /// Whether its log or its state is known to be corrupt, and has not been repaired yet.

@@ -14,6 +14,8 @@ package struct NodeVitals: Sendable {
     package let snapshot: RaftStatus.Transfer?
     /// The reason why this node's last snapshot has failed; nil if it has not.
     package let snapshotFailure: String?
+    /// The last entry of the log, by which voters compare candidates (§5.4.1).
+    package let lastEntry: LogID
     /// The nodes to which there is a connection.
     package let connected: Set<NodeID>
     /// The time since the last message from each other member.
@@ -34,6 +36,7 @@ package struct NodeVitals: Sendable {
             return RaftStatus.Transfer(index: $0.last.index, bytes: $0.size, acknowledgedBytes: written)
         }
         snapshotFailure = engine.snapshots.failure
+        lastEntry = engine.log.last
         connected = host.addresses.connected
         rejections = host.recentRejections(engine, at: now)
         withholdsVotesFrom = engine.membership.members.map(\.member)

@@ -487,6 +487,7 @@ package final class HealthMonitor: Sendable {
             report.lost[id] = time
         }
         report.rejects = vitals.rejections.of.isEmpty ? nil : vitals.rejections.of
+        report.lastEntry = vitals.lastEntry
         report.withholdsVotesFrom = vitals.withholdsVotesFrom.isEmpty ? nil : vitals.withholdsVotesFrom
         report.rejectedBy = vitals.rejections.by.isEmpty ? nil : vitals.rejections.by
         report.snapshot = state == .snapshot ? vitals.snapshot : nil
