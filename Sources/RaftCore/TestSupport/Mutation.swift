@@ -104,7 +104,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case skipProbation, trustRollback, outvoteEstablished, establishEarly, compareOtherFormat, holdAfterRollback
     case stayHaltedAfterRollback, promoteOnProbation, trustOneOldVoter, blameEveryBuild, expireProbationInDigest
     case ignoreDifferentRefusals
-    case repeatProbation
+    case repeatProbation, endProbationWithoutReference
     // The recovery from a lost quorum.
     case recoverInTwoCommits
     // The transport on sockets.

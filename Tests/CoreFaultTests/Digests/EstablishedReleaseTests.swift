@@ -242,6 +242,31 @@ struct EstablishedReleaseTests {
         #expect(cluster.decide(on: 2) == .endProbation)
     }
 
+    /// Returns whether two upgraded nodes with a wrong state stay on probation beside an old node that is late or busy.
+    private static func waitsForReference(isBusy: Bool, _ options: RaftOptions = RaftOptions()) throws -> Bool {
+        var cluster = try AuditedCluster(options: options)
+        cluster.upgrade(1, to: 2)
+        cluster.upgrade(2, to: 2)
+        if isBusy {
+            cluster.hung = [3]
+        } else {
+            cluster.offline = [3]
+        }
+        cluster.compare("bb-")
+        var decisions = [cluster.decide(on: 2)]
+        cluster.now += .seconds(isBusy ? 12 : 2)
+        decisions.append(cluster.decide(on: 2))
+        cluster.hung = []
+        cluster.offline = []
+        cluster.compare("bba")
+        cluster.now += .seconds(3600)
+        return decisions + [cluster.decide(on: 2)] == [nil, nil, nil]
+    }
+
+    @Test(
+        "A wrong release is never ready beside a reference that starts late or is busy (H7)", arguments: [false, true])
+    func lateReference(isBusy: Bool) throws { #expect(try Self.waitsForReference(isBusy: isBusy)) }
+
     @Test(
         "An upgraded node is compared at once, and serves if it agrees, or cannot be compared (H7)",
         arguments: [
@@ -415,6 +440,8 @@ struct EstablishedReleaseTests {
         (.trustOneOldVoter, { try verdicts(upgraded: [1, 2], "aax", options: $0) == "undecided" }),
         (.blameEveryBuild, { try reverted(options: $0).audit[3]?.phase == .repairing }),
         (.expireProbationInDigest, { try waitsForDigests("aa?", options: $0) }),
+        (.endProbationWithoutReference, { try waitsForReference(isBusy: false, $0) }),
+        (.endProbationWithoutReference, { try waitsForReference(isBusy: true, $0) }),
         (.repeatProbation, { try servesAfterRestart(as: 2, $0) }),
         (.ignoreDifferentRefusals, { try comparesAfterDifferentRefusals($0) }),
     ]

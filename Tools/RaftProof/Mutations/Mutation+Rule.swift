@@ -108,10 +108,10 @@ extension Mutation {
             .expireProbationInDigest:
             "H7"
         case .trustOneOldVoter, .ignoreDifferentRefusals: "C16"
-        case .repeatProbation: "H7"
+        case .repeatProbation, .endProbationWithoutReference: "H7"
         case .purgeInRepair: "H4"
-        case .repairAllOnKeep: "H4"
-        case .spareWithoutSnapshot: "H4"
+        case .repairAllOnKeep: "H9"
+        case .spareWithoutSnapshot: "H9"
         case .promoteInDiskPause: "H8"
         case .ignoreApplyingLearner: "P7"
         case .leadWithoutDialling: "T3"

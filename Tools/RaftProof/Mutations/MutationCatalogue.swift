@@ -63,8 +63,8 @@ package enum MutationCatalogue {
         .appendForwardedOfOtherTerm,
         // Each costs only time or a term while a fault lasts.
         .campaignWhileHung, .preVoteWithStalledDisk,
-        // No simulated reference crashes in a loop.
-        .repeatProbation,
+        // No simulated reference crashes in a loop, or is late beside a wrong release.
+        .repeatProbation, .endProbationWithoutReference,
         // Needs the source of a repair to fail before the next comparison, beside a voter that lags.
         .purgeInRepair,
         // An operator keeps a state only in phase 3, when no further node fails.
@@ -135,7 +135,7 @@ package enum MutationCatalogue {
         .rejectSentToEarlierLeader: "SwitchTests", .confirmByEarlierRound: "SwitchTests",
         .campaignWhileHung: "EligibilityTests", .preVoteWithStalledDisk: "EligibilityTests",
         .promoteUnfitLearner: "EligibilityTests",
-        .repeatProbation: "EstablishedReleaseTests",
+        .repeatProbation: "EstablishedReleaseTests", .endProbationWithoutReference: "EstablishedReleaseTests",
         .purgeInRepair: "QuarantineTests",
         .repairAllOnKeep: "AuditPolicyTests",
         .spareWithoutSnapshot: "AuditPolicyTests",
