@@ -72,7 +72,7 @@ final class EtcdGateway: Gateway {
             servers.append(NIOLoopBound(server, eventLoop: loop))
             return servers[servers.count - 1]
         }
-        let connection = try server.value.accept(channel, as: client.role, hasCertificate: client.hasCertificate)
+        let connection = try server.value.accept(channel, as: client.role)
         if options.hasCertificateUsers { connection.credentials = Credentials(commonName: client.commonName) }
         return connection
     }

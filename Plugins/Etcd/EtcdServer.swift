@@ -60,8 +60,8 @@ final class EtcdServer {
     // MARK: Connections
 
     @discardableResult
-    func accept(_ channel: any Channel, as role: ClientRole, hasCertificate: Bool = false) throws -> Connection {
-        let connection = Connection(channel, role: role, hasCertificate: hasCertificate, in: self)
+    func accept(_ channel: any Channel, as role: ClientRole) throws -> Connection {
+        let connection = Connection(channel, role: role, in: self)
         try connection.start()
         let id = ObjectIdentifier(connection)
         connections[id] = connection

@@ -69,8 +69,8 @@ final class EmbeddedGateway {
         try body(gateway, try gateway.connect())
     }
 
-    func connect(as role: ClientRole = .operate, http2: Bool = true, hasCertificate: Bool = false) throws -> Client {
-        clients.append(try Client(of: self, role: role, http2: http2, hasCertificate: hasCertificate))
+    func connect(as role: ClientRole = .operate, http2: Bool = true) throws -> Client {
+        clients.append(try Client(of: self, role: role, http2: http2))
         settle()
         return clients[clients.count - 1]
     }
@@ -113,12 +113,12 @@ final class Client {
     private var unsent = ByteBuffer()
     private var streams: [Int32: ClientStream] = [:]
 
-    fileprivate init(of gateway: EmbeddedGateway, role: ClientRole, http2: Bool, hasCertificate: Bool) throws {
+    fileprivate init(of gateway: EmbeddedGateway, role: ClientRole, http2: Bool) throws {
         self.gateway = gateway
         socket = EmbeddedChannel(loop: gateway.loop)
         decoder = http2 ? FrameDecoder() : nil
         socket.connect(to: try .init(unixDomainSocketPath: "/test"), promise: nil)
-        connection = try gateway.server.accept(socket, as: role, hasCertificate: hasCertificate)
+        connection = try gateway.server.accept(socket, as: role)
         connection?.servesOnlyPages = gateway.isClosed
         guard http2 else { return }
         unsent.writeString("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")

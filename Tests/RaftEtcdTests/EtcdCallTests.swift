@@ -78,17 +78,16 @@ struct EtcdCallTests {
         }
     }
 
-    @Test("A request with an Origin needs TLS, and any Host is served (N3)", arguments: [false, true])
-    func webPages(hasCertificate: Bool) throws {
+    @Test("A request with an Origin is rejected, and any Host is served (N3)")
+    func webPages() throws {
         try EmbeddedGateway.run { gateway, _ in
-            let browser = try gateway.connect(http2: false, hasCertificate: hasCertificate)
+            let browser = try gateway.connect(http2: false)
             #expect(browser.send("GET /version HTTP/1.1\r\nHost: proxy.example\r\n\r\n").hasPrefix("HTTP/1.1 200"))
             let put = "POST /v3/kv/put HTTP/1.1\r\nOrigin: null\r\nContent-Length: 14\r\n\r\n{\"key\":\"YQ==\"}"
-            #expect(browser.send(put).hasPrefix(hasCertificate ? "HTTP/1.1 200" : "HTTP/1.1 403"))
-            let call = try gateway.connect(hasCertificate: hasCertificate).open(
-                "KV/Put", PBPut("a"), headers: ["origin": "null"])
-            #expect(call.failure == (hasCertificate ? nil : EtcdError.webPage))
-            #expect(gateway.cluster.machine.revision == (hasCertificate ? 3 : 1))
+            #expect(browser.send(put).hasPrefix("HTTP/1.1 403"))
+            let call = try gateway.connect().open("KV/Put", PBPut("a"), headers: ["origin": "null"])
+            #expect(call.failure == EtcdError.webPage)
+            #expect(gateway.cluster.machine.revision == 1)
         }
     }
 

@@ -93,12 +93,13 @@ struct GatewayTLSTests {
 
     private var rejections: String { sink.events(of: .clientRejected).map(\.message).joined(separator: "\n") }
 
-    @Test("With TLS, a request with an Origin reaches the gateway")
+    @Test("A request with an Origin is rejected, even with a client certificate (N3)")
     func origin() async throws {
         try await run { _ in
             let client = try await connect("client-read")
             try await client.channel.writeAndFlush(ByteBuffer(string: "GET / HTTP/1.1\nOrigin: null\n"))
-            for line in ["read none", "GET / HTTP/1.1", "Origin: null"] { #expect(await client.next() == line) }
+            #expect(await client.next() == "read none")
+            #expect(await client.next()?.hasPrefix("HTTP/1.1 403") == true)
         }
     }
 

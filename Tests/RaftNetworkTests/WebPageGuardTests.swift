@@ -4,7 +4,7 @@ import Testing
 
 @testable import RaftDaemon
 
-@Suite("The daemon keeps web pages from gateways in clear text")
+@Suite("The daemon keeps web pages from gateways")
 struct WebPageGuardTests {
     /// Sends a text in two reads, and returns the bytes that reach the gateway, and those that the client gets.
     private func send(_ text: String, splitAt split: Int) throws -> (passed: String, answer: String, isOpen: Bool) {

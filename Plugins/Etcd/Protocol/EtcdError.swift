@@ -72,7 +72,7 @@ struct EtcdError: Error, Equatable {
     static let notCaughtUp = Self(
         .unavailable, "this member has not caught up since it joined or lost data: ask another member")
     static let webPage = Self(
-        .permissionDenied, "the request has the header Origin: web pages need a client certificate here")
+        .permissionDenied, "the request has the header Origin: web pages may not use this gateway")
     /// The error that sends a client to another member. After `noLeader`, etcd's client may give up its leases.
     static let cannotServe = Self(.unavailable, "this member cannot serve now: ask another member")
     static let replyTooLarge = Self(.resourceExhausted, "the reply would be too large: read the keys with a limit")

@@ -125,7 +125,7 @@ final class Call {
     /// Creates a call. It has failed already if its path is unknown, a web page has sent it, or the gateway is closed.
     init(_ id: Int, _ head: RequestHead, on connection: Connection) {
         let route = Result { () throws(EtcdError) -> Method in
-            if head.hasOrigin, !connection.hasCertificate { throw EtcdError.webPage }
+            if head.hasOrigin { throw EtcdError.webPage }
             guard head.isGRPC else { return try Route.method(http: head.verb, head.path) }
             guard let method = head.grpcMethod else { throw Route.rejection(grpc: head.path) }
             return method

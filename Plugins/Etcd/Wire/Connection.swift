@@ -21,7 +21,6 @@ final class Connection {
 
     let server: EtcdServer
     let role: ClientRole
-    let hasCertificate: Bool
     private(set) var calls: [Int: Call] = [:]
     /// The time at which the client has last taken bytes, or had none to take.
     var lastProgress: NIODeadline
@@ -46,10 +45,9 @@ final class Connection {
     private var closesWhenIdle = false
     private var limits: Limits { server.options.limits }
 
-    init(_ channel: any Channel, role: ClientRole, hasCertificate: Bool, in server: EtcdServer) {
+    init(_ channel: any Channel, role: ClientRole, in server: EtcdServer) {
         self.channel = channel
         self.role = role
-        self.hasCertificate = hasCertificate
         self.server = server
         lastProgress = server.loop.now
         idleSince = server.loop.now

@@ -38,7 +38,6 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     private let gateway: HranaGateway
     private let role: ClientRole?
-    private let hasCertificate: Bool
     private let meter: GatewayMeter
     private var context: ChannelHandlerContext?
     private var executor: EventLoopTaskExecutor?
@@ -59,10 +58,9 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var hasPostponedRead = false
 
     /// - Parameter role: The role of requests without a token; nil if they are rejected.
-    init(of gateway: HranaGateway, role: ClientRole?, hasCertificate: Bool, meter: GatewayMeter) {
+    init(of gateway: HranaGateway, role: ClientRole?, meter: GatewayMeter) {
         self.gateway = gateway
         self.role = role
-        self.hasCertificate = hasCertificate
         self.meter = meter
         isAuthenticated = role != nil
     }
@@ -134,8 +132,8 @@ final class HTTPConnection: ChannelDuplexHandler {
             }
         var exchange = Exchange(head: head, method: meter.method(name), memory: gateway.makeShare(), action: .probe)
         do throws(HranaError) {
-            guard hasCertificate || !head.headers.contains(name: "origin") else {
-                throw HranaError(.forbidden, "the request has the header Origin: web pages need a client certificate")
+            guard !head.headers.contains(name: "origin") else {
+                throw HranaError(.forbidden, "the request has the header Origin: web pages may not use this gateway")
             }
             guard name != nil else {
                 throw HranaError(.notFound, "this gateway serves Hrana 2 and 3 as JSON: use an http:// or https:// URL")

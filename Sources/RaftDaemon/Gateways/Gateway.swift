@@ -100,19 +100,13 @@ public struct GatewayClient: Sendable {
     public var applicationProtocol: String?
     /// The meter for the client's calls. All connections of an event loop share one meter.
     public var meter = GatewayMeter()
-    /// Whether the client has a verified certificate. If not, a gateway that speaks HTTP must reject each request with
-    /// an `Origin`.
-    public var hasCertificate: Bool
     /// The common name in the client's verified certificate; nil if there is none.
     public var commonName: String?
 
     /// Creates a client, for example to test a gateway with an `EmbeddedChannel`.
-    public init(
-        role: ClientRole, applicationProtocol: String? = nil, hasCertificate: Bool = false, commonName: String? = nil
-    ) {
+    public init(role: ClientRole, applicationProtocol: String? = nil, commonName: String? = nil) {
         self.role = role
         self.applicationProtocol = applicationProtocol
-        self.hasCertificate = hasCertificate
         self.commonName = commonName
     }
 }

@@ -126,12 +126,8 @@ public final class GatewayServer: Service {
                 return try gateway.configureForRejection(channel, reason: "this client \(reason)", meter: meter)
             }
             client.meter = meter
-            if case .certified(let name, _, _) = connection.tlsClient {
-                client.hasCertificate = true
-                client.commonName = name
-            } else {
-                try guardAgainstWebPages()
-            }
+            if case .certified(let name, _, _) = connection.tlsClient { client.commonName = name }
+            try guardAgainstWebPages()
             guard isOpen.load(ordering: .sequentiallyConsistent) else {
                 handler.close(after: Self.timeoutWhileClosed)
                 return try gateway.configureWhileClosed(channel, for: client)

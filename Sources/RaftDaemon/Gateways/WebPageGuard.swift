@@ -1,10 +1,11 @@
 import NIOCore
 
-/// The handler that rejects a client without a certificate if it begins with the request of a web page (rule N3).
+/// The handler that rejects a client if it begins with the request of a web page (rule N3).
 ///
-/// Any page can make a browser send a request to a port on loopback. A gateway that does not speak HTTP could take the
-/// body for its own commands, so this handler stands in front of every gateway. It keeps and delays no bytes, and
-/// leaves the pipeline after the first head, or as soon as the bytes are not HTTP/1. HTTP/2 is left to the gateway.
+/// Any page can make a browser send a request to a port on loopback, or with the browser's client certificate. A
+/// gateway that does not speak HTTP could take the body for its own commands, so this handler stands in front of every
+/// gateway. It keeps and delays no bytes, and leaves the pipeline after the first head, or as soon as the bytes are not
+/// HTTP/1. HTTP/2 is left to the gateway.
 final class WebPageGuard: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
@@ -19,7 +20,7 @@ final class WebPageGuard: ChannelInboundHandler, RemovableChannelHandler {
 
     private static let version = Array("HTTP/1.".utf8)
     private static let origin = Array("origin:".utf8)
-    private static let reason = "the request has the header Origin: web pages need a client certificate here"
+    private static let reason = "the request has the header Origin: web pages may not use this gateway"
 
     private let logRejection: (String) -> Void
     private var phase = Phase.method

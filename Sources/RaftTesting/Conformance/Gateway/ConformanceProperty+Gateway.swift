@@ -23,7 +23,7 @@ extension ConformanceProperty {
         "command-roles", "A client with the role write can send just those commands that need no higher role.",
         rules: "N3")
     package static let webPages = ConformanceProperty(
-        "web-pages", "Without TLS, each HTTP request with an Origin gets the status 403, or its connection is closed.",
+        "web-pages", "Each HTTP request with an Origin gets the status 403, or its connection is closed.",
         rules: "N3")
     package static let gatewayShutdown = ConformanceProperty(
         "shutdown", "The gateway stops when it is asked to shut down, also while clients wait for replies or are idle.")
