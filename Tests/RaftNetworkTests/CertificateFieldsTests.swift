@@ -71,6 +71,22 @@ struct CertificateFieldsTests {
         #expect(defect == (isCritical ? "has an unknown critical extension: issue a certificate without it" : nil))
     }
 
+    @Test("An oversized certificate is forbidden, and is not parsed (P6)")
+    func oversized() throws {
+        let certificate = try authority(with: "1.2.3 = ASN1:UTF8String:" + String(repeating: "a", count: 16 << 10))
+        #expect(certificate.isForbidden)
+        #expect(certificate.subject == nil)
+    }
+
+    @Test("A handshake parses a certificate once, and a trusted one not at all (P6)", arguments: [false, true])
+    func parsedOnce(isTrusted: Bool) throws {
+        let certificate = try #require(fields(bytes))
+        let authorities = Authorities(file: "ca.pem", certificates: isTrusted ? [certificate] : [])
+        let verification = Verification(authorities, ofServer: false)
+        for _ in 1...2 { #expect(verification.fields(of: try .init(bytes: bytes, format: .der)) == certificate) }
+        #expect(verification.parsed.count == (isTrusted ? 0 : 1))
+    }
+
     @Test("A certificate can name a negative serial number of its issuer")
     func negativeSerial() throws {
         // The issuer is the DNS name “a”, and its serial number is -1.

@@ -207,6 +207,13 @@ struct HandshakeTests {
         #expect(lines.count == 1 && lines[0].hasPrefix("127.0.0.1 has no certificate: give it one"), "\(lines)")
     }
 
+    /// Issues a certificate with a large extension, and returns its name.
+    private static func bloat(_ test: TestCertificates, by count: Int) throws -> String {
+        let filler = "1.2.3 = ASN1:UTF8String:" + String(repeating: "a", count: count)
+        try test.issue("member-2", uri: "raft://demo/members/2", extensions: filler)
+        return "member-2"
+    }
+
     static let forgeries: [Wrong] = [
         Wrong(
             testDescription: "of another cluster",
@@ -229,6 +236,9 @@ struct HandshakeTests {
                 try $0.issue("member-2", uri: "raft://d%65mo/members/2")
                 return "member-2"
             }, atServer: "has the certificate “member-2”, which names no owner"),
+        Wrong(
+            testDescription: "oversized", make: { try bloat($0, by: 16 << 10) },
+            atServer: "bytes, which is larger than 16 KiB: issue it with fewer names and extensions"),
         Wrong(
             testDescription: "signed by itself",
             make: {

@@ -73,25 +73,34 @@ struct CertificateFields: Equatable, Sendable {
         [.AlgorithmIdentifier.idEcPublicKey, .NamedCurves.secp521r1],
     ]
 
+    /// The size of the largest certificate that is parsed. A stranger can send one with thousands of extensions.
+    private static let maximumBytes = 16 << 10
+
     let certificate: NIOSSLCertificate
     /// The certificate in the format DER.
     let bytes: [UInt8]
+    /// The URIs and the DNS names among the subject's alternative names.
+    private let uris: [String]
+    let hostNames: [String]
     /// The owners that the alternative names of the subject name.
     private let owners: [CertifiedIdentity]
     /// Seconds since 1970.
     let notBefore: Int64
     let notAfter: Int64
-    /// Nil if BoringSSL has accepted bytes that are not valid DER. Such a certificate is rejected.
+    /// Nil if the certificate is too large, or BoringSSL has accepted bytes that are not valid DER. It is rejected.
     private let body: Body?
 
     init(_ certificate: NIOSSLCertificate) {
         self.certificate = certificate
         bytes = (try? certificate.toDERBytes()) ?? []
-        owners = certificate._subjectAlternativeNames().filter { $0.nameType == .uri }
-            .compactMap { CertifiedIdentity(uri: String(decoding: $0.contents, as: UTF8.self)) }
+        let isParsed = bytes.count <= Self.maximumBytes
+        let names = isParsed ? Array(certificate._subjectAlternativeNames()) : []
+        uris = names.filter { $0.nameType == .uri }.map { String(decoding: $0.contents, as: UTF8.self) }
+        hostNames = names.filter { $0.nameType == .dnsName }.map { String(decoding: $0.contents, as: UTF8.self) }
+        owners = uris.compactMap { CertifiedIdentity(uri: $0) }
         notBefore = Int64(certificate.notValidBefore)
         notAfter = Int64(certificate.notValidAfter)
-        body = Body(bytes)
+        body = isParsed ? Body(bytes) : nil
     }
 
     static func == (lhs: Self, rhs: Self) -> Bool { lhs.bytes == rhs.bytes }
@@ -109,19 +118,15 @@ struct CertificateFields: Equatable, Sendable {
     /// A `raft://` URI takes precedence, so that a host name in a client's certificate never makes it a member's.
     func identity(members: String?) -> CertifiedIdentity? {
         guard let members else { return identity }
-        let names = certificate._subjectAlternativeNames()
         // Also a URI with a misspelt role, which names no owner.
-        if names.contains(where: { $0.nameType == .uri && $0.contents.starts(with: "raft://".utf8) }) {
-            return identity
-        }
-        let isShared = names.contains {
-            ($0.nameType == .dnsName || $0.nameType == .uri) && $0.contents.elementsEqual(members.utf8)
-        }
+        if uris.contains(where: { $0.utf8.starts(with: "raft://".utf8) }) { return identity }
+        let isShared = (hostNames + uris).contains { $0.utf8.elementsEqual(members.utf8) }
         return isShared ? .anyMember(name: members) : nil
     }
 
     /// Returns why ``identity(members:)`` is nil, as the end of a sentence after “which”.
     func lackOfIdentity(members: String?) -> String {
+        if let excess { return excess }
         let advice =
             "issue it with one alternative name such as URI:raft://CLUSTER/members/1 or "
             + "URI:raft://CLUSTER/clients/write"
@@ -140,12 +145,6 @@ struct CertificateFields: Equatable, Sendable {
             let bytes = value.bytes, !bytes.isEmpty
         else { return nil }
         return String(validating: bytes, as: UTF8.self)
-    }
-
-    /// The DNS names among the subject's alternative names.
-    var hostNames: [String] {
-        certificate._subjectAlternativeNames().filter { $0.nameType == .dnsName }
-            .map { String(decoding: $0.contents, as: UTF8.self) }
     }
 
     var fingerprint: KeyFingerprint { KeyFingerprint(ofKey: key ?? []) }
@@ -215,6 +214,12 @@ struct CertificateFields: Equatable, Sendable {
     /// cannot be read could require one, and its key could be revoked.
     var isForbidden: Bool { body == nil || requiresPolicy }
 
+    /// The defect of a certificate that is too large to be parsed; nil for any other.
+    private var excess: String? {
+        guard bytes.count > Self.maximumBytes else { return nil }
+        return "is larger than \(Self.maximumBytes >> 10) KiB: issue it with fewer names and extensions"
+    }
+
     /// Whether the certificate has the policy constraint `requireExplicitPolicy`, or constraints that cannot be read.
     private var requiresPolicy: Bool {
         (body?.extensions ?? []).contains { each in
@@ -227,7 +232,7 @@ struct CertificateFields: Equatable, Sendable {
     /// - Parameter isLeaf: Whether it belongs to the process itself, and not to an authority above it.
     /// - Returns: The end of a sentence after “which”.
     func defect(forServer: Bool, isLeaf: Bool) -> String? {
-        guard let body else { return "is not encoded in valid DER: issue it again" }
+        guard let body else { return excess ?? "is not encoded in valid DER: issue it again" }
         guard hasUsableKey else {
             return "has a type of key that TLS cannot use: issue it for a key of the type P-256, P-384, P-521, "
                 + "Ed25519 or RSA"
@@ -279,6 +284,7 @@ struct CertificateFields: Equatable, Sendable {
 extension CertificateFields: CustomStringConvertible {
     var description: String {
         if let identity { return "the certificate of \(identity)" }
+        guard excess == nil else { return "a certificate of \(bytes.count) bytes" }
         // cert-manager leaves the subject empty by default.
         guard Self.attributes(of: subject).isEmpty, let host = hostNames.first else {
             return "the certificate \(Self.quoted(subject))"

@@ -91,7 +91,7 @@ final class TLSGate: ChannelInboundHandler {
             fail(context, reason)
             return nil
         }
-        guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
+        guard let certificate = tls.peerCertificate.map(verification.fields) else {
             guard let listener, listener.clientCertificates != .required else { return reject("has no certificate") }
             return .anonymous
         }
@@ -156,7 +156,8 @@ final class TLSGate: ChannelInboundHandler {
         guard failure.isRejection, let certificate = tls.peerCertificate else {
             return fail(context, failure.reason(at: certificates))
         }
-        fail(context, verification.rejection(of: CertificateFields(certificate), at: certificates.secondsSince1970))
+        let leaf = verification.fields(of: certificate)
+        fail(context, verification.rejection(of: leaf, at: certificates.secondsSince1970))
     }
 
     func channelInactive(context: ChannelHandlerContext) {

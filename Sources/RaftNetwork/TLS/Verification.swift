@@ -21,6 +21,8 @@ final class Verification {
     /// The certificates that were accepted, the highest first.
     private var accepted: [CertificateFields] = []
     private var rejections: [Rejection] = []
+    /// The certificates that this handshake has had to parse.
+    private(set) var parsed: [CertificateFields] = []
 
     init(_ authorities: Authorities, ofServer: Bool, isTrial: Bool = false) {
         self.authorities = authorities
@@ -33,10 +35,19 @@ final class Verification {
         try (self as any ObservedHandshake).handler(context)
     }
 
+    /// Returns the fields of a certificate. Parses it only if it is neither a trusted one nor was seen before.
+    func fields(of certificate: NIOSSLCertificate) -> CertificateFields {
+        let bytes = try? certificate.toDERBytes()
+        if let known = (parsed + authorities.certificates).first(where: { $0.bytes == bytes }) { return known }
+        let fields = CertificateFields(certificate)
+        parsed.append(fields)
+        return fields
+    }
+
     fileprivate func record(_ result: NIOSSLVerificationResult, _ checked: NIOSSLCertificate)
         -> NIOSSLVerificationResult
     {
-        let certificate = CertificateFields(checked)
+        let certificate = fields(of: checked)
         guard result == .certificateVerified, !certificate.isForbidden else {
             rejections.append(Rejection(certificate: certificate, accepted: accepted))
             return isTrial && !certificate.isForbidden ? .certificateVerified : .failed
