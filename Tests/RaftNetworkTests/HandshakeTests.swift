@@ -207,10 +207,10 @@ struct HandshakeTests {
         #expect(lines.count == 1 && lines[0].hasPrefix("127.0.0.1 has no certificate: give it one"), "\(lines)")
     }
 
-    /// Issues a certificate with a large extension, and returns its name.
+    /// Issues a self-signed certificate with a large extension, and returns its name.
     private static func bloat(_ test: TestCertificates, by count: Int) throws -> String {
         let filler = "1.2.3 = ASN1:UTF8String:" + String(repeating: "a", count: count)
-        try test.issue("member-2", uri: "raft://demo/members/2", extensions: filler)
+        try test.issue("member-2", uri: "raft://demo/members/2", signer: "member-2", extensions: filler)
         return "member-2"
     }
 
@@ -239,6 +239,9 @@ struct HandshakeTests {
         Wrong(
             testDescription: "oversized", make: { try bloat($0, by: 16 << 10) },
             atServer: "bytes, which is larger than 16 KiB: issue it with fewer names and extensions"),
+        Wrong(
+            testDescription: "larger than a handshake may be", make: { try bloat($0, by: 48 << 10) },
+            atServer: "sent more than 48 KiB in the TLS handshake"),
         Wrong(
             testDescription: "signed by itself",
             make: {

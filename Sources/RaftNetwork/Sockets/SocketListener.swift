@@ -105,6 +105,7 @@ package enum SocketListener {
                 // retry.
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
+                    if let tls { try channel.pipeline.syncOperations.addHandler(AcceptThrottle(tls)) }
                 }
             }
             .childChannelInitializer { channel in

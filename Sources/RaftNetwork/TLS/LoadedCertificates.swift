@@ -112,7 +112,8 @@ struct LoadedCertificates: Sendable {
         let gate = TLSGate(
             tls, certificates, verification: verification, expiry: expiry, replacements: replacements,
             listener: listener)
-        return [tls, WriteSplitter(), gate]
+        guard let listener else { return [tls, WriteSplitter(), gate] }
+        return [HandshakeThrottle(before: gate, of: listener), tls, WriteSplitter(), gate]
     }
 
     // MARK: Loading

@@ -50,6 +50,8 @@ final class TLSGate: ChannelInboundHandler {
         notice = certificates.maximumAge * Double.random(in: 0.75...1)
     }
 
+    var isInHandshake: Bool { phase == .handshake }
+
     func channelActive(context: ChannelHandlerContext) {
         if let address = context.remoteAddress?.ipAddress { other = address }
         // Cancelled at the end at the latest.
@@ -65,9 +67,9 @@ final class TLSGate: ChannelInboundHandler {
             if let rejection = path?.revocation(by: certificates.revoked) { fail(context, rejection) }
             return
         }
-        if event is HandshakeQueue.Eviction {
+        if let aborted = event as? HandshakeAborted {
             guard phase == .handshake else { return }
-            return fail(context, "was too slow with the TLS handshake, and too many other handshakes were waiting")
+            return fail(context, aborted.reason)
         }
         guard phase == .handshake, case .handshakeCompleted(let negotiated)? = event as? TLSUserEvent else {
             return context.fireUserInboundEventTriggered(event)

@@ -62,14 +62,17 @@ package final class ApplicationProtocols: Sendable {
     }
 }
 
+/// The user event that tells a gate to close its connection, unless the handshake is complete.
+struct HandshakeAborted: Sendable {
+    /// A phrase about the other end.
+    let reason: String
+}
+
 /// The accepted connections on which TLS has not begun, the oldest first.
 ///
 /// Each can use about 150 KB. Above the limit, the oldest one is closed, silent ones first: processes with a
 /// certificate need only some milliseconds, so that others cannot keep them out.
 final class HandshakeQueue: Sendable {
-    /// The user event that tells a gate to close its connection. The gate may be on another event loop.
-    struct Eviction: Sendable {}
-
     private let limit: Int
     private let entries = Mutex<[(gate: ObjectIdentifier, channel: any Channel, isSilent: Bool)]>([])
 
@@ -83,7 +86,9 @@ final class HandshakeQueue: Sendable {
             guard let index else { return nil }
             return entries.remove(at: index).channel
         }
-        oldest?.pipeline.fireUserInboundEventTriggered(Eviction())
+        // Its gate may be on another event loop.
+        oldest?.pipeline.fireUserInboundEventTriggered(
+            HandshakeAborted(reason: "was too slow with the TLS handshake, and too many other handshakes were waiting"))
     }
 
     func recordFirstBytes(of channel: any Channel) {
