@@ -76,7 +76,7 @@ extension RealProcesses {
             let merged = try await Ran.program("raftctl", ["trace", "--merge", cluster.path("1.trace")])
             #expect(merged.output.contains("raft.commit.advanced"))
             for (arguments, word) in [
-                (["--merge", "/nowhere/1.trace"], "cannot read /nowhere/1.trace"),
+                (["--merge", "/nowhere/1.trace"], "cannot open /nowhere/1.trace"),
                 (["--merge", cluster.path("1.yaml")], "is not a flight recording"),
                 (["--level", "info", "--module", "nothing"], "unknown module “nothing”"),
             ] {

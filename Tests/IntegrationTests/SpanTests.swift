@@ -88,7 +88,7 @@ extension RealProcesses {
             #expect(wrong.code == 64 && wrong.error.split(separator: "\n").count == 1, "\(wrong)")
             #expect(wrong.error.contains("TRACEPARENT is “00-4bf9-01”"))
             let missing = try await Ran.program("raftd", ["spans", "/nowhere"])
-            #expect(missing.code == 1 && missing.error == "raftd: /nowhere cannot be read\n", "\(missing)")
+            #expect(missing.code == 1 && missing.complains(of: "cannot open /nowhere"), "\(missing)")
             let junk = cluster.path("junk")
             try "{\n".write(toFile: junk, atomically: true, encoding: .utf8)
             let broken = try await Ran.program("raftd", ["spans", junk])

@@ -47,8 +47,10 @@ package final class ArchiveFolder: Sendable {
     /// - Throws: `StorageError`: `missing` if there is no archive, `misuse` if there are several, or `io`.
     package init(_ directory: String, opensAhead: Bool = false) throws(StorageError) {
         let path = try Self.find(in: DataDirectory(directory))
+        // Root opens no file behind another user's link. This reports it once, and not as corruption of each file.
+        _ = try StorageFile(named: path, O_RDONLY | O_DIRECTORY)
         // A copy of an archive may lack the file, and is not pruned.
-        let lock = try? OpenFile(StorageFile(opening: "\(path)/\(Self.lockName)", O_RDONLY))
+        let lock = try? OpenFile(StorageFile(named: "\(path)/\(Self.lockName)", O_RDONLY | O_NONBLOCK))
         if let lock { while flock(lock.descriptor.number, LOCK_SH) != 0, errno == EINTR {} }
         let names = try DataDirectory(path).names()
         guard let cluster = ClusterID(String(path.suffix(32))) ?? Self.newestHeader(in: path)?.snapshot.cluster else {
@@ -115,7 +117,9 @@ package final class ArchiveFolder: Sendable {
     }
 
     /// Returns the total size of the files that can be opened.
-    static func size(of paths: [String]) -> Int { paths.reduce(0) { $0 + ((try? File(opening: $1).size()) ?? 0) } }
+    static func size(of paths: [String]) -> Int {
+        paths.reduce(0) { $0 + Int((try? BackupFile(opening: $1, O_RDONLY).size()) ?? 0) }
+    }
 
     private static func newestHeader(in path: String) -> BackupHeader? {
         Kind.backup.indexes(in: (try? DataDirectory(path).names()) ?? []).reversed().lazy

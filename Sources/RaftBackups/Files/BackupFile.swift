@@ -11,10 +11,10 @@ final class BackupFile: Sendable {
 
     init(opening path: String, _ flags: CInt) throws(StorageError) {
         // O_NONBLOCK, because opening a pipe could block for ever. It has no effect on plain files.
-        file = try StorageFile(path: path, flags: flags | O_NONBLOCK)
+        file = try StorageFile(named: path, flags | O_NONBLOCK)
     }
 
-    /// Creates a file without a name for writing. It disappears if the process exits before `link(to:)`.
+    /// Creates a file without a name for writing. It disappears if the process exits before `link(to:in:)`.
     /// - Throws: `StorageError`, even if the file system does not support such files.
     convenience init(unnamedIn directory: String) throws(StorageError) {
         // The value of O_TMPFILE, a macro that Swift cannot import.
@@ -29,8 +29,8 @@ final class BackupFile: Sendable {
 
     /// Gives an unnamed file its name, unless the name is taken.
     /// - Returns: The system's error, or nil.
-    func link(to path: String) -> CInt? {
-        linkat(AT_FDCWD, "/proc/self/fd/\(file.number)", AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0 ? nil : errno
+    func link(to name: String, in directory: borrowing StorageFile) -> CInt? {
+        linkat(AT_FDCWD, "/proc/self/fd/\(file.number)", directory.number, name, AT_SYMLINK_FOLLOW) == 0 ? nil : errno
     }
 
     func size() throws(StorageError) -> UInt64 {

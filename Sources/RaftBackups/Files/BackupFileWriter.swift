@@ -42,7 +42,7 @@ package final class BackupFileWriter {
         } else {
             place = .temporary
             // A file with this name is left over, or was placed there by another user.
-            unlink(temporary)
+            StorageFile.remove(named: temporary)
             file = try BackupFile(opening: temporary, O_WRONLY | O_CREAT | O_EXCL)
         }
     }
@@ -103,41 +103,47 @@ package final class BackupFileWriter {
             file = nil
             return size
         }
-        try moveIntoPlace()
+        let directory = try StorageFile(directoryOf: path)
+        try moveIntoPlace(in: directory)
         file = nil
-        try BackupFile(opening: Self.directory(of: path), O_RDONLY | O_DIRECTORY).synchronize()
+        try directory.synchronize(ifPossible: true)
         return size
     }
 
-    private func moveIntoPlace() throws(StorageError) {
+    /// Names the file relative to its open directory, because another user may redirect the path meanwhile.
+    private func moveIntoPlace(in directory: borrowing StorageFile) throws(StorageError) {
         // Another process may have created a file there meanwhile.
         try Self.checkName(path, replaces)
+        let folder = directory.number
+        let name = StorageFile.name(of: path)
+        let temporaryName = StorageFile.name(of: temporary)
         if case .unnamed = place, let file {
             // Only a rename can replace a file, and it needs a name to start from.
-            let name = replaces ? temporary : path
-            if replaces { unlink(temporary) }
-            if let error = file.link(to: name) {
-                throw error == EEXIST && !replaces ? Self.exists(path) : StorageError(system: error, "create", name)
+            if replaces { unlinkat(folder, temporaryName, 0) }
+            if let error = file.link(to: replaces ? temporaryName : name, in: directory) {
+                throw error == EEXIST && !replaces ? Self.exists(path) : StorageError(system: error, "create", path)
             }
             guard replaces else { return }
             place = .temporary
         }
         if !replaces {
             // Unlike a rename, this fails if a file has appeared there meanwhile.
-            if link(temporary, path) == 0 {
-                unlink(temporary)
+            if linkat(folder, temporaryName, folder, name, 0) == 0 {
+                unlinkat(folder, temporaryName, 0)
                 return
             }
             if errno == EEXIST { throw Self.exists(path) }
         }
-        guard rename(temporary, path) == 0 else { throw StorageError(system: errno, "rename", temporary) }
+        guard renameat(folder, temporaryName, folder, name) == 0 else {
+            throw StorageError(system: errno, "rename", temporary)
+        }
     }
 
     /// Removes an unfinished file. Idempotent.
     package func discard() {
         guard file != nil else { return }
         file = nil
-        if case .temporary = place { unlink(temporary) }
+        if case .temporary = place { StorageFile.remove(named: temporary) }
     }
 
     private static func directory(of path: String) -> String {

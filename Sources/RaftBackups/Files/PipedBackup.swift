@@ -2,8 +2,8 @@ import RaftCore
 import RaftFiles
 import RaftPlatform
 
-/// A backup that can be read only once: from a pipe, or from a file that was opened before the process changed its
-/// user. It is verified before it is used, and importers need a path, so it is first spooled to a file.
+/// A backup that can be read only once: from a pipe, or from a file that root cannot safely open again. It is
+/// verified before it is used, and importers need a path, so it is first spooled to a file.
 package struct PipedBackup {
     let path: String
     /// The input, if it was opened ahead.
@@ -30,7 +30,8 @@ package struct PipedBackup {
         defer { free(resolved) }
         for suffix in ["-wal", "-journal"] {  // check-words: allow
             let log = String(cString: resolved) + suffix
-            guard let size = try? File(opening: log).size(), size > 0 else { continue }
+            var status = stat()
+            guard stat(log, &status) == 0, status.st_size > 0 else { continue }
             throw StorageError(
                 .misuse,
                 "\(path) is not complete without \(log): make one file of them with sqlite3 \(path) '.backup COPY', "
@@ -40,7 +41,7 @@ package struct PipedBackup {
 
     private static func input(at path: String) throws -> StorageFile {
         if path == "-" { return try StorageFile(duplicating: STDIN_FILENO, name: "standard input") }
-        return try StorageFile(path: path, flags: O_RDONLY)
+        return try StorageFile(named: path, O_RDONLY)
     }
 
     private var name: String { path == "-" ? "standard input" : path }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftFiles
 
 /// `inspect`
 struct InspectCommand: DaemonCommand {
@@ -31,8 +32,11 @@ struct InspectCommand: DaemonCommand {
 
     func run(in registry: ModuleRegistry) throws {
         if let dataDirectory {
-            let report = try InspectionReport.lmdb(
-                dataDirectory, advice: "for another storage, use inspect --config FILE")
+            func read(_ path: String) throws -> InspectionReport {
+                try .lmdb(path, advice: "for another storage, use inspect --config FILE")
+            }
+            var report = try DirectoryUser(of: DataDirectory(dataDirectory))?.withRights(read) ?? read(dataDirectory)
+            report.directory = dataDirectory
             return try options.finish(report, advice: "use --config with --state")
         }
         try options.inspect(StoppedNode(settings.sources.load(registry), registry))

@@ -14,6 +14,7 @@ extension StoppedNode {
                 addresses: configuration.advertise))
         recovery.importers = registry.importers(for: machine)
         storageName = storage.name
+        configuredDirectory = configuration.dataDirectory
         peers = configuration.members.map(\.id).filter { $0 != configuration.id }
         usesDiscovery = configuration.discoveryModule != nil
         addressAdvice = "set transport.advertise"

@@ -1,4 +1,6 @@
 import Foundation
+import RaftFiles
+import RaftPlatform
 
 /// A span that was read from a line of OTLP JSON.
 package struct WrittenSpan: Hashable, Sendable {
@@ -24,8 +26,12 @@ package struct WrittenSpan: Hashable, Sendable {
     /// - Returns: The spans, and the number of skipped lines.
     /// - Throws: `SpanReadingError` if the file cannot be read, or if no line is OTLP.
     package static func read(_ path: String) throws -> (spans: [WrittenSpan], unreadable: Int) {
-        guard let data = FileManager.default.contents(atPath: path) else {
-            throw SpanReadingError(message: "\(path) cannot be read")
+        var data: [UInt8] = []
+        do {
+            let file = try StorageFile(named: path, O_RDONLY)
+            while case let chunk = try file.read(at: nil, count: 1 << 20), !chunk.isEmpty { data += chunk }
+        } catch {
+            throw SpanReadingError(message: "\(error)")
         }
         let decoder = JSONDecoder()
         var spans: [WrittenSpan] = []

@@ -1,52 +1,85 @@
 package import RaftCore
 import RaftPlatform
 
-/// The user as whom root works on a data directory, so that the node can open the files afterwards.
+/// The user as whom root works on a directory: the one who controls its path.
 ///
-/// Changing the owner afterwards would not do: a command may be killed before that, and root should not write in a
-/// directory in which another user can place links.
-package struct DirectoryUser: Hashable, Sendable {
-    private let user: UInt32
-    /// The directory's group, which is used only if the user has no account.
+/// A link that this user places, in any component and at any moment, then leads only where the user could go anyway.
+/// The node can also open the files afterwards. Changing their owner at the end would achieve neither.
+package struct DirectoryUser: Sendable {
+    package let name: String
+    private let id: UInt32
     private let group: UInt32
+    private let hasAccount: Bool
+    private let directory: DataDirectory
+    private let control: PathControl
+    /// The directory, or else its nearest parent that exists.
+    private let path: String
 
-    /// Finds the owner of `directory`, or else of its nearest parent that exists. Returns nil if this process need not
-    /// change its user: if it does not run as root, or if root is that owner.
-    package init?(of directory: DataDirectory) {
-        var status = stat()
-        guard geteuid() == 0, stat(Self.existingPath(of: directory), &status) == 0, status.st_uid != 0 else {
-            return nil
+    /// Finds the user who controls the path of `directory`. Returns nil if this process need not change its user: if it
+    /// does not run as root, or if only root controls the path.
+    /// - Throws: `StorageError` code `io` if several users control it, so that none of them is safe from the others.
+    package init?(of directory: DataDirectory) throws(StorageError) {
+        guard let control = PathControl(of: directory.path) else { return nil }
+        guard case .user(let user, let fileGroup) = control.controller else {
+            throw StorageError(
+                .io,
+                "root does not work in \(directory.path), because other users can write to \(control.prefix): create "
+                    + "it for the node's user with install -d -o USER -g GROUP, or use another directory")
         }
-        user = status.st_uid
-        group = status.st_gid
-    }
-
-    private static func existingPath(of directory: DataDirectory) -> String {
-        guard let outermost = (try? directory.missingPaths())?.last else { return directory.path }
-        return DataDirectory.parent(of: outermost)
+        let account = getpwuid(user)
+        self.directory = directory
+        self.control = control
+        id = user
+        name = account.map { String(cString: $0.pointee.pw_name) } ?? "\(user)"
+        // `chown USER` leaves root's group, whose rights this user does not have. 65534 is the group without any.
+        group = account?.pointee.pw_gid ?? (fileGroup == 0 ? 65534 : fileGroup)
+        hasAccount = account != nil
+        path = (try? directory.missingPaths())?.last.map(DataDirectory.parent(of:)) ?? directory.path
+        // Safety does not depend on this check. It explains what would otherwise be a denied permission.
+        var status = stat()
+        guard stat(path, &status) == 0, status.st_uid != user else { return }
+        throw StorageError(
+            .io,
+            "root does not work in \(path), because user \(name) can redirect that path, and it leads to a directory "
+                + "of another user: check it for links, and then give the directory to \(name), or move it")
     }
 
     /// Makes all threads of this process run as this user, with its groups. That cannot be undone.
-    /// - Throws: `StorageError` code `io` if the system forbids it, or if the user cannot reach `directory`.
-    package func switchProcess(toWorkIn directory: DataDirectory) throws(StorageError) {
-        let path = Self.existingPath(of: directory)
-        var name = "\(user)"
-        var primary = group
-        let account = getpwuid(user)
-        if let account {
-            name = String(cString: account.pointee.pw_name)
-            primary = account.pointee.pw_gid
-        }
-        let result = account == nil ? setgroups(0, nil) : initgroups(name, .init(truncatingIfNeeded: primary))
-        guard result == 0, setgid(primary) == 0, setuid(user) == 0 else {
-            let cause = SystemError.last()
-            throw StorageError(.io, "cannot become user \(name), who owns \(path): \(cause); run this as that user")
-        }
+    /// - Throws: `StorageError` code `io` if the system forbids it, or if the user cannot reach the directory.
+    package func switchProcess() throws(StorageError) {
+        guard setGroups(), setgid(group) == 0, setuid(id) == 0 else { throw switchFailure() }
         guard access(path, X_OK) == 0 else {
             throw StorageError(
                 .io,
                 "this command runs as user \(name), who owns \(path) but cannot reach it: move the directory, or give "
                     + "it to the user who runs the node")
         }
+    }
+
+    /// Calls `body` while all threads of this process have the rights of this user, and then returns to those of root.
+    /// - Parameter body: Gets a path to the directory that also works if it is below one that only root can enter.
+    package func withRights<Value>(_ body: (_ path: String) throws -> Value) throws -> Value {
+        let ownGroup = getegid()
+        var ownGroups = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
+        let count = getgroups(Int32(ownGroups.count), &ownGroups)
+        let ownDirectory = try StorageFile(opening: ".", O_RDONLY | O_DIRECTORY)
+        defer {
+            // A failure leaves fewer rights than before, and the next step reports that.
+            if seteuid(0) == 0, setegid(ownGroup) == 0 { _ = setgroups(.init(max(0, count)), ownGroups) }
+            _ = fchdir(ownDirectory.number)
+        }
+        guard setGroups(), setegid(group) == 0, seteuid(id) == 0 else { throw switchFailure() }
+        var status = stat()
+        if stat(directory.path, &status) == 0 || errno != EACCES { return try body(directory.path) }
+        guard seteuid(0) == 0, chdir(control.prefix) == 0, seteuid(id) == 0 else { throw switchFailure() }
+        return try body((["."] + control.rest).joined(separator: "/"))
+    }
+
+    private func setGroups() -> Bool {
+        (hasAccount ? initgroups(name, .init(truncatingIfNeeded: group)) : setgroups(0, nil)) == 0
+    }
+
+    private func switchFailure() -> StorageError {
+        StorageError(.io, "cannot become user \(name), who owns \(path): \(SystemError.last()); run this as that user")
     }
 }

@@ -82,6 +82,17 @@ package final class FileMarkStore: MarkStore {
         throw StorageError(.io, "cannot write in \(directory): \(SystemError.last()); \(advice)")
     }
 
+    /// Throws if this process runs as root, and another user can redirect the mark's path.
+    package func checkTrusted() throws(StorageError) {
+        guard let control = PathControl(of: location) else { return }
+        // The mark itself is never opened through a link, so it may be missing in a sticky directory.
+        if control.controller == .creator, control.rest.count == 1 { return }
+        throw StorageError(
+            .io,
+            "root does not use the mark \(location), because other users can write to \(control.prefix): give the data "
+                + "directory to the node's user with install -d -o USER -g GROUP, or set node.mark to another path")
+    }
+
     package func write(_ mark: NodeMark) throws { try write(mark, syncs: true) }
 
     package func writeWithoutSync(_ mark: NodeMark) throws { try write(mark, syncs: false) }

@@ -1,5 +1,6 @@
 package import RaftBackups
 import RaftCore
+import RaftFiles
 import RaftMembership
 import RaftPlatform
 
@@ -150,7 +151,9 @@ package enum BackupRestoration {
         guard target == nil else {
             throw DaemonError(.usage, "\(backup) is not a directory: --before and --until need that of raftctl archive")
         }
-        let pipe: PipedBackup? = node.switchesUser ? try PipedBackup(opening: backup) : PipedBackup(backup)
+        // Importers open a path themselves, so they get a copy if another user could redirect it meanwhile.
+        let needsCopy = node.switchesUser || PathControl.isUntrusted(backup)
+        let pipe: PipedBackup? = needsCopy ? try PipedBackup(opening: backup) : PipedBackup(backup)
         try node.prepareForNewCluster()
         let done =
             if let pipe { try recovery.restore(pipe, spooledIn: directory) } else {

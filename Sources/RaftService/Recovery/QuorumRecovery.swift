@@ -48,7 +48,7 @@ package final class QuorumRecovery {
         if let address { try Self.check(address) }
         for survivor in survivors {
             guard survivor.id != node.id, let path = survivor.directory else { continue }
-            node.readAhead(survivor.id, in: path)
+            try node.readAhead(survivor.id, in: path)
         }
         try node.prepareForNewCluster()
         // This finds corruption without changing anything.

@@ -9,6 +9,8 @@ package struct StoppedNode {
     package var recovery: RaftRecovery
     /// The name of the storage in reports and errors.
     package var storageName: String
+    /// The data directory in the settings. A state machine may use it even if the storage has no directory.
+    package var configuredDirectory: String?
     /// The other members for which the node waits after a restore; nil if only the running program knows them.
     package var peers: [NodeID]?
     /// Whether the node finds its peers by discovery, so that it has no list of them.
@@ -37,19 +39,21 @@ package struct StoppedNode {
         return directory
     }
 
-    /// The user as whom a command must work on the data; nil for the one that it has.
-    private var user: DirectoryUser? {
-        recovery.storage.directory.flatMap { DirectoryUser(of: DataDirectory($0.path)) }
+    /// Returns the user as whom a command must work on the data; nil for the one that it has.
+    private func user() throws -> DirectoryUser? {
+        guard let path = recovery.storage.directory?.path ?? configuredDirectory else { return nil }
+        return try DirectoryUser(of: DataDirectory(path))
     }
 
     /// Whether `switchToOwner` changes the user of the process, who may then be unable to open the command's input.
-    var switchesUser: Bool { user != nil }
+    var switchesUser: Bool { (try? user()) != nil }
 
-    /// Continues as the owner of the data directory if the process runs as root, so that the service can open the files
-    /// that the command creates. Call it after opening the input, and before opening the data.
+    /// Continues as the user who controls the data directory if the process runs as root, so that this user cannot
+    /// redirect root's writes, and can open the files that the command creates. Call it after opening the input, and
+    /// before opening the data.
     func switchToOwner() throws {
-        guard let directory = recovery.storage.directory else { return }
-        try user?.switchProcess(toWorkIn: DataDirectory(directory.path))
+        try user()?.switchProcess()
+        try (recovery.storage.mark as? FileMarkStore)?.checkTrusted()
     }
 
     /// Does `switchToOwner` for a command that creates a cluster. That cannot be repeated, so the mark, which is
@@ -59,13 +63,13 @@ package struct StoppedNode {
         try (recovery.storage.mark as? FileMarkStore)?.checkWritable()
     }
 
-    /// Reads the data of another survivor now, if it may be unreadable after `switchToOwner`.
-    mutating func readAhead(_ survivor: NodeID, in path: String) {
-        guard let user else { return }
-        // Other storages than LMDB are opened, and may create files, which their owner should do.
-        let directory = DataDirectory(path)
-        if DirectoryUser(of: directory) == user, (try? directory.storageName()) != "lmdb" { return }
-        let report = Result<InspectionReport, any Error> { try inspection(of: survivor, in: path) }
+    /// Reads the data of another survivor now if the process runs as root, as the user who controls its path.
+    mutating func readAhead(_ survivor: NodeID, in path: String) throws {
+        let owner = try DirectoryUser(of: DataDirectory(path))
+        guard owner != nil || switchesUser else { return }
+        let report = Result<InspectionReport, any Error> {
+            try owner?.withRights { try inspection(of: survivor, in: $0) } ?? inspection(of: survivor, in: path)
+        }
         survivorReports[survivor] = report
     }
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import RaftBackups
 import RaftClient
 import RaftCore
+import RaftFiles
 import RaftMembership
 import RaftPlatform
 
@@ -101,10 +102,16 @@ struct ArchiveCommand: AsyncParsableCommand {
         let options = Archiver.Options(
             directory: directory, period: UInt64((fullEvery?.duration ?? .seconds(86_400)).milliseconds),
             keep: keep ?? 7, storesEntries: !noEntries)
-        try await Archiver(
+        // The clients load their keys here, which only root may be able to read.
+        let archiver = try Archiver(
             options, entryClient: global.client(defaultTimeout: .seconds(30), readsEntries: true),
             backupClient: global.client(defaultTimeout: .seconds(600)), report: Self.report
-        ).run()
+        )
+        if let user = try DirectoryUser(of: DataDirectory(directory)) {
+            try user.switchProcess()
+            Self.report(.progress("running as user \(user.name), who owns \(directory) or its parent"))
+        }
+        try await archiver.run()
     }
 
     private static func report(_ event: Archiver.Event) {

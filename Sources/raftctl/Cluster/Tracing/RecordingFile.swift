@@ -1,3 +1,4 @@
+import RaftCore
 import RaftFiles
 import RaftPlatform
 import RaftTracing
@@ -9,15 +10,13 @@ enum RecordingFile {
 
     static func read(_ path: String) throws(Failure) -> FlightRecording {
         var bytes: [UInt8] = []
-        do throws(SystemError) {
-            let file = try Descriptor<SystemError>(path: path, flags: O_RDONLY)
+        try onFile { () throws(StorageError) in
+            let file = try StorageFile(named: path, O_RDONLY)
             while bytes.count < largest {
                 let chunk = try file.read(at: nil, count: 1 << 16)
                 if chunk.isEmpty { break }
                 bytes += chunk
             }
-        } catch {
-            throw Failure(.failed, "cannot read \(path): \(error)")
         }
         return try decode(bytes, path)
     }
@@ -36,12 +35,10 @@ enum RecordingFile {
         guard (try? StorageFile.checkPlain(path)) != nil else {
             throw Failure(.failed, "\(path) is not a regular file and was not changed: remove it")
         }
-        unlink(path)
+        StorageFile.remove(named: path)
         var rest = bytes[...]
-        do throws(SystemError) {
-            try Descriptor<SystemError>(path: path, flags: O_WRONLY | O_CREAT | O_EXCL).append(&rest)
-        } catch {
-            throw Failure(.failed, "cannot write \(path): \(error)")
+        try onFile { () throws(StorageError) in
+            try StorageFile(named: path, O_WRONLY | O_CREAT | O_EXCL).append(&rest)
         }
         try StandardOutput.write("\(path)\n")
     }
