@@ -36,9 +36,10 @@ FRESH = $(if $(SEEDS),--count $(SEEDS)) $(if $(FROM),--from $(FROM))
 # would rebuild everything.
 # They also hold SQLite, because an upgrade of the system must not change their results. SQLITE is the folder of another
 # libsqlite3.a than the pinned one.
+# With full RELRO, a memory error in C code cannot overwrite the addresses of library functions.
 HELD := $(CURDIR)/.build/sqlite
 STATIC := -c release --static-swift-stdlib $(addprefix -Xswiftc ,-Xfrontend -disable-autolink-library -Xfrontend sqlite3) \
-	-Xlinker $(HELD)/sqlite.o -Xlinker --dynamic-list=$(HELD)/exported
+	-Xlinker $(HELD)/sqlite.o -Xlinker --dynamic-list=$(HELD)/exported $(addprefix -Xlinker ,-z relro -z now)
 # Installed programs have the heavy traits. A package of its own enables them where its manifest names swift-raft.
 INSTALLED := --traits default,$(HEAVY_TRAITS)
 # Checks from outside use these programs, unless BINARIES is the directory of others.

@@ -12,9 +12,11 @@ sources=("http://deb.debian.org/debian/pool/main/s/sqlite3/sqlite3_$version.orig
     https://snapshot.debian.org/file/de280fe9be54a8b703352cfe890b06f4db8013f2)
 options=(ENABLE_COLUMN_METADATA ENABLE_DBSTAT_VTAB ENABLE_FTS5 ENABLE_MATH_FUNCTIONS ENABLE_PREUPDATE_HOOK ENABLE_RTREE
     ENABLE_SNAPSHOT LIKE_DOESNT_MATCH_BLOBS MAX_VARIABLE_NUMBER=250000 USE_URI)
+# SQLite parses the text of every client. These are Debian's flags; some compilers predefine another level.
+hardening=(-fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
 
 folder=${1:?usage: $0 FOLDER}
-recipe="$version ${options[*]}"
+recipe="$version ${options[*]} ${hardening[*]}"
 [ "$(cat "$folder/recipe" 2>/dev/null)" != "$recipe" ] || exit 0
 for tool in curl:curl xz:xz-utils; do
     command -v "${tool%:*}" >/dev/null || "$(dirname "$0")/../install-packages.sh" "${tool#*:}"
@@ -34,7 +36,7 @@ export CC=${CC:-clang}
     cd source
     tar --extract --xz --strip-components 1 --file archive
     { CC_FOR_BUILD=$CC ./configure --disable-tcl && make sqlite3.c; } >log 2>&1 || { tail log >&2; exit 1; }
-    "$CC" -O2 -fPIC -DHAVE_FDATASYNC -DHAVE_USLEEP "${options[@]/#/-DSQLITE_}" -c sqlite3.c
+    "$CC" -O2 -fPIC "${hardening[@]}" -DHAVE_FDATASYNC -DHAVE_USLEEP "${options[@]/#/-DSQLITE_}" -c sqlite3.c
     ar rcs ../libsqlite3.a sqlite3.o
 )
 rm -r source

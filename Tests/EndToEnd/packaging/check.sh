@@ -6,6 +6,7 @@
 #   alerts       promtool accepts the alerts, and they fire when their cases say so
 #   workflow     actionlint accepts the workflows
 #   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
+#   hardening    the programs have full RELRO, and their SQLite a stack protector and _FORTIFY_SOURCE
 #   compose      Compose accepts its file, and three nodes run as the file says, also with sql; needs root
 #   kubernetes   the API server and the controllers of Kubernetes start, update, scale, evict and restore the nodes; needs root
 #   maintenance  a real systemd runs the archiver, and uploads to MinIO; needs root
@@ -39,7 +40,7 @@ run_containers() {
     WORK=$(mktemp -d -p "$work") PYTHONPATH=$PWD/Tests/EndToEnd unshare --net --pid --mount-proc --kill-child "Tests/EndToEnd/packaging/$1"
 }
 
-[ $# -gt 0 ] || set -- alerts workflow image compose kubernetes maintenance offsite
+[ $# -gt 0 ] || set -- alerts workflow image hardening compose kubernetes maintenance offsite
 for part; do
     echo "== $part"
     case $part in
@@ -74,6 +75,20 @@ for part; do
                 grep -vE '^lib(c|m|dl|pthread|gcc_s|stdc\+\+|swift.*|_?Foundation.*|dispatch|BlocksRuntime)$'); do
                 check "the image installs $library" grep -qE "apt-get install.* $library-?[0-9]" packaging/Dockerfile
             done
+            ;;
+        hardening)
+            for program in raftd raftctl; do
+                check "$program has a RELRO segment" grep -q GNU_RELRO <(readelf --segments --wide "$BINARIES/$program")
+                check "$program binds its symbols at the start" grep -qE 'FLAGS.*NOW' <(readelf --dynamic "$BINARIES/$program")
+            done
+            # Swift and BoringSSL call these functions too, so only the code between SQLite's exported functions counts.
+            readelf --dyn-syms --wide "$BINARIES/raftd" | awk '$4 == "FUNC" && $7 != "UND" && $8 ~ /^sqlite3_/ { print $2 }' |
+                sort >"$work/addresses"
+            check 'raftd holds SQLite' test -s "$work/addresses"
+            objdump --disassemble --start-address="0x$(head -n 1 "$work/addresses")" \
+                --stop-address="0x$(tail -n 1 "$work/addresses")" "$BINARIES/raftd" >"$work/sqlite.s"
+            check 'SQLite has a stack protector' grep -q '<__stack_chk_fail' "$work/sqlite.s"
+            check 'SQLite has _FORTIFY_SOURCE' grep -qE '<__mem(cpy|set)_chk' "$work/sqlite.s"
             ;;
         compose)
             docker compose version >/dev/null 2>&1 || get docker-compose
