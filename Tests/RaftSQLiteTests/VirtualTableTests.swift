@@ -1,4 +1,5 @@
 #if SQLite
+import GRDBSQLite
 import RaftCore
 import RaftMembership
 import RaftTesting
@@ -66,6 +67,57 @@ struct VirtualTableTests {
         let bench = try Bench(Self.schema)
         #expect(try bench.reason(sql).contains(reason))
         try bench.execute("INSERT INTO f VALUES ('a', 'b'); INSERT INTO r VALUES (1, 0, 1, '')")
+    }
+
+    @Test(
+        "A command cannot compute a hidden column with a join, also in a view or a trigger",
+        arguments: [
+            "SELECT f FROM (SELECT 0 AS f WHERE 0) FULL JOIN f USING (f)",
+            "SELECT rank FROM (SELECT 0 AS rank WHERE 0) FULL JOIN f('a') USING ('RANK')",
+            "SELECT max(f || rank) FROM (SELECT 0 AS f WHERE 0) FULL JOIN f USING (f) "
+                + "FULL JOIN (SELECT 0 AS rank WHERE 0) USING (rank) GROUP BY a",
+            "SELECT 1 FROM f LEFT JOIN (SELECT 2 AS f UNION SELECT 3) USING (f)",
+        ],
+        [
+            "/* first */; INSERT INTO doc (body) QUERY", "CREATE TABLE x AS QUERY", "UPDATE f SET b = (QUERY) FROM doc",
+            "CREATE VIEW v AS QUERY; INSERT INTO doc (body) SELECT * FROM v",
+            "CREATE TRIGGER x AFTER DELETE ON doc BEGIN QUERY; END; DELETE FROM doc",
+        ])
+    func hiddenColumnInJoin(query: String, form: String) throws {
+        // FULL JOIN is new in 3.39.
+        guard sqlite3_libversion_number() >= 3_039_000 else { return }
+        let reason = try Bench(Self.schema).reason(form.replacing("QUERY", with: query))
+        #expect(reason.hasSuffix(StatementRules.tableColumn) || reason.hasSuffix(StatementRules.rank))
+    }
+
+    @Test("The check for hidden columns permits other joins and updates, and runs no pragma")
+    func harmlessStatements() throws {
+        let bench = try Bench(Self.schema + "; INSERT INTO f VALUES ('a', 'b'); INSERT INTO doc VALUES (1, 'c')")
+        #expect(try bench.execute("UPDATE f SET b = body FROM doc WHERE id = f.rowid")[0].changes == 1)
+        #expect(try bench.reason("UPDATE f SET f = 1, b = f FROM doc") == StatementRules.tableColumn)
+        let joins: SQLStatement = """
+            -- The first statement is empty.
+            ; SELECT b FROM f JOIN (SELECT 'a' AS a) USING (a) NATURAL JOIN (SELECT 'c' AS b);
+            SELECT l.rank FROM (SELECT 1 AS rank) l JOIN (SELECT 1 AS rank) USING (rank), f('a')
+            """
+        #expect(try bench.execute(joins).flatMap(\.rows) == [["c"], [1]])
+        try bench.execute("PRAGMA automatic_index = OFF")
+        #expect(try bench.machine.database.inspect { try $0.raw.run("PRAGMA automatic_index") } == 1)
+    }
+
+    @Test("The value of changes() does not depend on whether a statement is checked or cached")
+    func changesWithCache() throws {
+        let trigger = "CREATE TRIGGER x AFTER INSERT ON t BEGIN INSERT INTO u VALUES (1); END"
+        let bench = try Bench("\(Self.schema); CREATE TABLE t (a); CREATE TABLE u (a); \(trigger)")
+        try bench.execute("INSERT INTO f VALUES ('a', 'b')")
+        let outcomes = try (0..<2).map { _ in
+            try bench.execute(
+                "INSERT INTO u VALUES (1), (2), (3)",
+                "INSERT INTO t VALUES (changes()), ((SELECT 1 FROM f WHERE f MATCH 'a')) RETURNING a, changes()"
+            )[1].rows
+        }
+        #expect(outcomes[0] == outcomes[1])
+        #expect(outcomes[0].first?.first == 3)
     }
 
     @Test("MATCH works in commands, also beside another virtual table")

@@ -20,6 +20,8 @@ final class CommandInputs: @unchecked Sendable {
     private(set) var missedClock = false
     /// The value of `changes()` until a statement changes a row.
     var changes: Int64
+    /// SQLite's total of changes for which ``changes`` is valid.
+    private var totalAtChanges: Int64
     private let wallClock: Duration?
     private let earlierChanges: Int64
     private var generator: UInt64
@@ -28,6 +30,7 @@ final class CommandInputs: @unchecked Sendable {
         self.wallClock = wallClock
         self.changes = changes
         earlierChanges = sqlite3_total_changes64(connection)
+        totalAtChanges = earlierChanges
         generator = Self.mix(seed)
     }
 
@@ -53,6 +56,15 @@ final class CommandInputs: @unchecked Sendable {
 
     // MARK: Chance and counters
 
+    /// Moves SQLite's count of changes into ``changes``, and leaves it 0, as at the start of a command.
+    func takeChanges(from connection: RawConnection) throws {
+        let total = sqlite3_total_changes64(connection.handle)
+        guard total != totalAtChanges else { return }
+        changes = sqlite3_changes64(connection.handle)
+        totalAtChanges = total
+        try RecordTable.resetCounters(of: connection, lastRowID: sqlite3_last_insert_rowid(connection.handle))
+    }
+
     /// Replaces `random`, `randomblob`, `changes` and `total_changes`.
     static func replaceFunctions(of connection: OpaquePointer) throws {
         typealias Function = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
@@ -71,7 +83,7 @@ final class CommandInputs: @unchecked Sendable {
         }
         try replace("changes", arguments: 0) { call, _, _ in
             let connection = sqlite3_context_db_handle(call)
-            guard let inputs = CommandInputs.current, inputs.earlierChanges == sqlite3_total_changes64(connection)
+            guard let inputs = CommandInputs.current, inputs.totalAtChanges == sqlite3_total_changes64(connection)
             else { return sqlite3_result_int64(call, sqlite3_changes64(connection)) }
             sqlite3_result_int64(call, inputs.changes)
         }

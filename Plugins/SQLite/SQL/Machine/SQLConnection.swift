@@ -442,10 +442,14 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// Whether the cache may be used. A statement that has passed the rules of queries must not run as a write.
     private var usesCache: Bool { !isDraft || !rules.isQuery }
 
+    private var checksHiddenColumns: Bool { !rules.isQuery && virtualTables.hasFullText }
+
     private func beginStatement() throws {
         call.statements += 1
         call.findings = StatementRules.Findings()
         try loadVirtualTables()
+        // The check clears SQLite's count of changes, but a member that has cached the statement skips it.
+        if checksHiddenColumns { try CommandInputs.current?.takeChanges(from: raw) }
     }
 
     /// Compiles the first statement of `text`, and moves `text` behind it. Returns nil if there is none.
@@ -461,10 +465,11 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         call.findings.isAnalyze = outline.begins(with: "analyze")
         call.findings.changesSchema = call.findings.isAnalyze
         try checkNames(of: outline, in: text)
+        if let reason = rules.obstacle(toJoinsOf: outline) { throw SQLError(.notAllowed, reason) }
         if outline.begins(with: "create", "virtual") { try VirtualTables.checkTokenizer(in: outline, text) }
         guard let (prepared, tail) = try compile(text) else { return nil }
         guard tail - text <= outline.length else { throw SQLError(.invalid, "a semicolon is in the wrong place") }
-        text = tail
+        defer { text = tail }
         let explains = sqlite3_stmt_isexplain(prepared.handle)
         if explains == 1 || explains == 2 && !rules.isQuery { throw SQLError(.notAllowed, StatementRules.explain) }
         // The authorizer has decided about a pragma. SQLite thinks that some write although they only read.
@@ -473,8 +478,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         {
             throw SQLError(.notReadOnly, StatementRules.queryWrites)
         }
-        if !call.findings.hiddenColumns.isEmpty {
-            try VirtualTables.checkHiddenColumns(of: call.findings.hiddenColumns, in: prepared.handle, on: raw)
+        if checksHiddenColumns, !call.findings.isPragma, let start = outline.names.first?.range.lowerBound {
+            let sql = UnsafeRawBufferPointer(start: text, count: tail - text).dropFirst(start)
+            try virtualTables.checkHiddenColumns(in: String(decoding: sql, as: UTF8.self), on: raw)
         }
         // A cached statement would take some steps before it notices that the schema has changed.
         if call.findings.changesSchema { cache = StatementCache() }

@@ -31,6 +31,7 @@ struct StatementOutline {
         /// The size of the text before the group, if the group is a whole part.
         var start: Int?
         var isInFrom = false
+        var isUsingClause = false
         /// The last name that a common table expression may have.
         var name: [UInt8] = []
         /// The tokens since the last comma, and the highest such number.
@@ -47,6 +48,8 @@ struct StatementOutline {
     private(set) var parts = [Part()]
     /// The names, and most keywords.
     private(set) var names: [Name] = []
+    /// The names in the `USING` clauses of joins, in lower case.
+    private(set) var joinColumns: Set<[UInt8]> = []
     /// The number of bytes that were read.
     private(set) var length = 0
     private var group = Group()
@@ -72,7 +75,10 @@ struct StatementOutline {
             group.longestRun = max(group.longestRun, group.run)
             var isTable = false
             switch token {
-            case .open: open(isPart: previous == .as)
+            case .open:
+                let followsUsing = previous == .name && group.name.elementsEqual("using".utf8)
+                open(isPart: previous == .as)
+                group.isUsingClause = followsUsing
             case .close: close()
             case .comma: group.run = 0
             case .from: group.isInFrom = true
@@ -90,6 +96,7 @@ struct StatementOutline {
                 // `AS NOT MATERIALIZED (` is like `AS (`.
                 if token == .modifier, previous == .as { continue }
                 group.name = add(bytes, endingAt: tokens.next - start)
+                if group.isUsingClause { joinColumns.insert(group.name) }
                 if creates, size <= 6, group.name.elementsEqual("trigger".utf8) { isInTrigger = true }
                 if previous == .semicolon, group.name.elementsEqual("end".utf8) { isInTrigger = false }
                 isTable =

@@ -84,6 +84,29 @@ struct StatementRules {
     private static let ownTables = words("sqlite_master sqlite_schema sqlite_temp_master sqlite_temp_schema")
         .union(VirtualTables.pragmas.map { "pragma_\($0)" })
 
+    /// The column of each table that queries see as NULL. The numbers of pages differ between members, and the records
+    /// have the results of other clients.
+    private static let maskedColumns = [
+        "sqlite_master": "rootpage", "sqlite_schema": "rootpage", RecordTable.name: "value",
+    ]
+
+    /// Returns the reason why a query must not join its tables as it does; nil if it may.
+    ///
+    /// Before 3.54, SQLite does not report the columns of `USING` and `NATURAL JOIN` to the authorizer, which so cannot
+    /// mask them. The text of the query suffices, because no command can create a view that names such a table.
+    func obstacle(toJoinsOf statement: StatementOutline) -> String? {
+        let isNatural = statement.names.contains { !$0.isText && $0.key.elementsEqual("natural".utf8) }
+        guard isQuery, isNatural || !statement.joinColumns.isEmpty else { return nil }
+        for name in statement.names {
+            let table = String(decoding: name.key, as: UTF8.self)
+            guard let column = Self.maskedColumns[table],
+                isNatural || statement.joinColumns.contains([UInt8](column.utf8))
+            else { continue }
+            return "a query that names \(table) must not use NATURAL JOIN or USING (\(column)): join with ON"
+        }
+        return nil
+    }
+
     /// Returns whether a statement writes, by its first word. Such a query fails before it is compiled: this member
     /// may not have the schema for it yet.
     static func writes(_ statement: StatementOutline) -> Bool {
@@ -115,8 +138,6 @@ struct StatementRules {
         var createsVirtualTable = false
         var builtIndexes: Set<String> = []
         var dropsVirtualTable = false
-        /// The virtual tables whose column with their own name the statement names.
-        var hiddenColumns: Set<String> = []
         var selects = false
         var usesPragma = false
         /// Whether the statement itself is a pragma. Other statements may run one through a virtual table.
@@ -157,16 +178,10 @@ struct StatementRules {
         let reason: String?
         switch action.code {
         case SQLITE_READ:
-            // The numbers of pages differ between members, and the records have the results of other clients. Both
-            // are shown as NULL.
-            if isQuery, names == ("sqlite_master", "rootpage") || names == (RecordTable.name, "value") {
-                return SQLITE_IGNORE
-            }
-            if !isQuery, virtual.contains(names.first), virtual.contains(names.second) {
-                found.hiddenColumns.insert(names.first)
-            }
+            // SQLite does not report every read, so `obstacle(toJoinsOf:)` and `checkHiddenColumns` complete this.
+            if isQuery, Self.maskedColumns[names.first] == names.second { return SQLITE_IGNORE }
             guard !isQuery, names.second == "rank", virtual.contains(names.first) else { return SQLITE_OK }
-            reason = "rank is allowed only in a query, because hosts round its result differently"
+            reason = Self.rank
         case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE:
             // SQLite compiles a chain of triggers by recursion, without a limit. It reports writes to its own table
             // and to shadow tables when a connection first uses a virtual table, and members do that at different
@@ -311,6 +326,10 @@ struct StatementRules {
     static let dropCascades =
         "DROP TABLE would delete or change rows that refer to the table: \(rebuildAdvice); to cascade, set it to ON"
     static let temporary = "temporary tables, views and triggers are not allowed, because a restart loses them"
+    static let rank = "rank is allowed only in a query, because hosts round its result differently"
+    static let tableColumn =
+        "a command can use the name of an FTS5 table as a column only before MATCH, because its value differs between "
+        + "members"
     static let explain = "EXPLAIN shows details of one member: use EXPLAIN QUERY PLAN, in a query"
     static let largestRowID =
         "the row id \(Int64.max) is not allowed, because SQLite chooses the next ones at random"

@@ -14,17 +14,22 @@ struct VirtualTables {
 
     private var names: Set<[UInt8]> = []
     private var shadows: Set<[UInt8]> = []
+    /// The names of the tables that may belong to FTS5.
+    private var fullTextTables: [String] = []
 
     init() {}
 
     init(on connection: RawConnection) throws {
-        for name in try connection.texts("SELECT name FROM sqlite_master WHERE type = 'table' AND rootpage = 0") {
+        let all = "SELECT name FROM sqlite_master WHERE type = 'table' AND rootpage = 0"
+        for name in try connection.texts(all) {
             names.insert(Self.key(name))
             shadows.formUnion(Self.suffixes.map { Self.key("\(name)_\($0)") })
         }
+        if !isEmpty { fullTextTables = try connection.texts("\(all) AND instr(lower(sql), 'fts5')") }
     }
 
     var isEmpty: Bool { names.isEmpty }
+    var hasFullText: Bool { !fullTextTables.isEmpty }
     func contains(_ name: String) -> Bool { !isEmpty && names.contains(Self.key(name)) }
     func isShadow(_ name: String) -> Bool { !isEmpty && shadows.contains(Self.key(name)) }
 
@@ -100,40 +105,87 @@ struct VirtualTables {
         }
     }
 
-    /// Refuses a compiled statement that uses the value of the column that has the name of its FTS5 table.
+    /// An instruction that reads a column of a virtual table.
+    private struct ColumnRead {
+        /// The address of the table in memory, as `EXPLAIN` shows it.
+        let table: String?
+        let position: Int64
+        let column: Int64
+        let register: Int64
+
+        /// Returns whether the next instruction reads the next column into the next register.
+        func precedes(_ next: ColumnRead) -> Bool {
+            next.position == position + 1 && next.column == column + 1 && next.register == register + 1
+        }
+    }
+
+    /// Refuses a statement whose program, with its views and triggers, computes a hidden column of an FTS5 table.
     ///
-    /// That value counts the cursors of the connection. `MATCH` names the column too, but does not compute it, so
-    /// only the program tells the two apart.
-    static func checkHiddenColumns(
-        of tables: Set<String>, in statement: OpaquePointer, on connection: RawConnection
-    ) throws {
-        func forEachInstruction(of sql: String, _ body: (_ code: String, RawStatement) -> Void) throws {
-            let program = try RawStatement(
-                "EXPLAIN " + sql.drop { $0 == ";" || $0.isWhitespace }, on: connection.handle)
-            while try program.step() { body(program.text(at: 1), program) }
-        }
-        // The number of the column, by the address of its table.
-        var hidden: [String: Int64] = [:]
-        for table in tables {
-            let column = try connection.texts("SELECT name FROM pragma_table_info(?1)", table).count
-            try forEachInstruction(of: "SELECT 1 FROM main.\(table.asSQLName)") { code, row in
-                if code == "VOpen" { hidden[row.text(at: 5)] = Int64(column) }
+    /// The column with the name of the table counts the cursors of the connection, and hosts round `rank` differently.
+    /// The authorizer cannot decide this: `MATCH` names the first column without computing it, and `USING` or the
+    /// arguments of a table can compute both without a report.
+    ///
+    /// Explaining a write sets `sqlite3_changes` to 0.
+    /// - Parameter sql: One valid statement, from its first word on. Not a pragma, which even `EXPLAIN` would run.
+    func checkHiddenColumns(in sql: String, on connection: RawConnection) throws {
+        let reads = Dictionary(grouping: try Self.columnReads(of: sql, on: connection), by: \.table)
+        guard !reads.isEmpty else { return }
+        for table in fullTextTables {
+            guard let address = try Self.address(of: table, on: connection), let own = reads[address] else { continue }
+            let visible = try connection.texts("SELECT name FROM pragma_table_info(?1)", table).count
+            let hidden = own.filter { $0.column >= visible }
+            guard let first = hidden.first, try !Self.areCopiesOfUpdate(hidden, in: sql, on: connection) else {
+                continue
             }
+            throw SQLError(.notAllowed, first.column == visible ? StatementRules.tableColumn : StatementRules.rank)
         }
-        var cursors: [Int64: Int64] = [:]
-        var isUsed = false
-        try forEachInstruction(of: String(cString: sqlite3_sql(statement))) { code, row in
-            if code == "VOpen" { cursors[row.integer(at: 2)] = hidden[row.text(at: 5)] }
+    }
+
+    private static func columnReads(of sql: String, on connection: RawConnection) throws -> [ColumnRead] {
+        let program = try RawStatement("EXPLAIN \(sql)", on: connection.handle)
+        var cursors: [Int64: String] = [:]
+        var reads: [ColumnRead] = []
+        while try program.step() {
+            switch program.text(at: 1) {
+            case "VOpen": cursors[program.integer(at: 2)] = program.text(at: 5)
             // With the flag 1, an UPDATE passes the column on unchanged.
-            if code == "VColumn", cursors[row.integer(at: 2)] == row.integer(at: 3), row.integer(at: 6) & 1 == 0 {
-                isUsed = true
+            case "VColumn" where program.integer(at: 6) & 1 == 0:
+                reads.append(
+                    ColumnRead(
+                        table: cursors[program.integer(at: 2)], position: program.integer(at: 0),
+                        column: program.integer(at: 3), register: program.integer(at: 4)))
+            default: break
             }
         }
-        guard isUsed else { return }
-        throw SQLError(
-            .notAllowed,
-            "a command can use the name of an FTS5 table as a column only before MATCH, because its value differs "
-                + "between members")
+        return reads
+    }
+
+    /// Returns the address of a table in memory; nil if it cannot be connected, so that no program uses it.
+    private static func address(of table: String, on connection: RawConnection) throws -> String? {
+        do {
+            let program = try RawStatement("EXPLAIN SELECT 1 FROM main.\(table.asSQLName)", on: connection.handle)
+            while try program.step() {
+                if program.text(at: 1) == "VOpen" { return program.text(at: 5) }
+            }
+            return nil
+        } catch let failure as SQLiteFailure where failure.isRefusal {
+            return nil
+        }
+    }
+
+    /// Returns whether reads of hidden columns only pass them on unchanged, as `UPDATE … FROM` does without the flag in
+    /// older versions of SQLite.
+    ///
+    /// It copies both columns in a row. A client can copy `rank` only with `USING`, because the authorizer refuses it
+    /// elsewhere.
+    private static func areCopiesOfUpdate(_ reads: [ColumnRead], in sql: String, on connection: RawConnection) throws
+        -> Bool
+    {
+        guard reads.count.isMultiple(of: 2),
+            stride(from: 0, to: reads.count, by: 2).allSatisfy({ reads[$0].precedes(reads[$0 + 1]) })
+        else { return false }
+        let texts = try [sql] + connection.texts("SELECT sql FROM sqlite_master WHERE type IN ('view', 'trigger')")
+        return texts.allSatisfy { sqlite3_strlike("%using%rank%", $0, 0) != 0 }
     }
 
     /// Clears the counts of steps of the modules' statements, by which SQLite calls the progress handler.
