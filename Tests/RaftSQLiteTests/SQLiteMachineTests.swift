@@ -274,6 +274,37 @@ struct SQLiteMachineTests {
         #expect(try cancellation.run { try refusal { try bench.rows(slow) } }.contains("cancelled"))
     }
 
+    @Test(
+        "The limit of a query counts the memory of its rows, however small their values are",
+        arguments: [
+            "NULL", "1, 2.5, ''", "x'00'", "hex(zeroblob(8))", "CAST(x'ffffffffffffffffffffffffffffff' AS TEXT)",
+        ])
+    func memoryOfRows(values: String) throws {
+        let bench = try Bench { $0.limits.queryBytes = 20_000 }
+        func rows(_ count: Int) throws -> [[SQLValue]] {
+            try bench.rows(SQLStatement("\(Self.endless) SELECT \(values) FROM c LIMIT \(count)"))
+        }
+        // An object on the heap has a header of 32 bytes.
+        let memory = try #require(try rows(1).first).reduce(8 + 32) { bytes, value in
+            switch value {
+            case .text(let text) where text.utf8.count > 15:
+                bytes + MemoryLayout<SQLValue>.stride + 32 + text.utf8.count
+            case .blob(let blob): bytes + MemoryLayout<SQLValue>.stride + 32 + blob.count
+            default: bytes + MemoryLayout<SQLValue>.stride
+            }
+        }
+        #expect(try refusal { try rows(20_000 / memory + 1) }.contains("20000 bytes"))
+        #expect(try refusal { try rows(10_000 / memory) } == "")
+    }
+
+    @Test("The limit of a query counts its columns, also in a description")
+    func memoryOfColumns() throws {
+        let bench = try Bench("CREATE TABLE t (a, b, c, d, e)") { $0.limits.queryBytes = 2000 }
+        let wide = "SELECT \(repeatElement("*", count: 20).joined(separator: ", ")) FROM t"
+        #expect(try refusal { try bench.rows(SQLStatement(wide)) }.contains("2000 bytes"))
+        #expect(throws: SQLError.self) { try bench.machine.withReader { try $0.describe(wide) } }
+    }
+
     @Test("The steps of a command do not depend on the cache, on reading the schema, or on the batch")
     func steps() throws {
         let schema = "CREATE TABLE t (a); CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; END"

@@ -39,6 +39,11 @@ struct JSONWriter {
         write("\"")
     }
 
+    /// Returns the size of a string with its quotes and escapes.
+    static func size(of string: String) -> Int {
+        string.utf8.reduce(2) { $0 + ($1 < 0x20 && $1 != 0x0A ? 6 : needsEscape($1) ? 2 : 1) }
+    }
+
     /// Returns whether a byte is a control character, a quote or a backslash.
     static func needsEscape(_ byte: UInt8) -> Bool { byte < 0x20 || byte == 0x22 || byte == 0x5C }
 

@@ -6,6 +6,9 @@ import RaftSQLite
 /// Results without columns are always written, so that `COMMIT` and `ROLLBACK` are reported however large the response
 /// is. ``Request/maximumOperations`` bounds them.
 struct ResponseWriter {
+    /// The size up to which small values are counted together, because all threads share the budget.
+    private static let batchBytes = 1024
+
     private let endpoint: Endpoint
     private let memory: MemoryBudget.Share
     private let limit: Int
@@ -72,7 +75,7 @@ struct ResponseWriter {
             json.write("}")
         }
         json.write("],")
-        json.write(columns: description.columns, types: description.declaredTypes)
+        try write(columns: description.columns, types: description.declaredTypes, orTruncateTo: start)
         json.write(#","is_explain":"#)
         json.write(bool: description.isExplain)
         json.write(#","is_readonly":"#)
@@ -177,19 +180,40 @@ struct ResponseWriter {
     }
 
     private mutating func writeColumns(of result: SQLResult, orTruncateTo start: Int) throws(HranaError) {
-        json.write(columns: result.columns, types: result.declaredTypes)
-        if !result.columns.isEmpty { try reserveMemory(orTruncateTo: start, hasChanged: result.changes > 0) }
+        let hasChanged = result.changes > 0
+        try write(columns: result.columns, types: result.declaredTypes, orTruncateTo: start, hasChanged: hasChanged)
+        if !result.columns.isEmpty { try reserveMemory(orTruncateTo: start, hasChanged: hasChanged) }
+    }
+
+    private mutating func write(columns: [String], types: [String?], orTruncateTo start: Int, hasChanged: Bool = false)
+        throws(HranaError)
+    {
+        if !columns.isEmpty {
+            let bytes = columns.reduce(0) { $0 + JSONWriter.size(of: $1) }
+            let typeBytes = types.reduce(0) { $0 + JSONWriter.size(of: $1 ?? "") }
+            try reserveMemory(adding: bytes + typeBytes, orTruncateTo: start, hasChanged: hasChanged)
+        }
+        json.write(columns: columns, types: types)
     }
 
     private mutating func write(_ row: [SQLValue], of result: SQLResult, orTruncateTo start: Int) throws(HranaError) {
         json.write("[")
         for value in row {
+            // Escapes make a text up to six times as large, and the buffer keeps its memory after a truncation.
+            let bytes =
+                switch value {
+                case .text(let text) where text.utf8.count > Self.batchBytes: JSONWriter.size(of: text)
+                case .blob(let blob): blob.count / 3 * 4
+                default: 0
+                }
+            if size + bytes - counted > Self.batchBytes {
+                try reserveMemory(adding: bytes, orTruncateTo: start, hasChanged: result.changes > 0)
+            }
             json.separate()
             json.write(value: value)
         }
         json.write("]")
-        // Small rows are counted together, because all threads share the budget.
-        guard size > limit || size - counted > 1024 else { return }
+        guard size > limit || size - counted > Self.batchBytes else { return }
         try reserveMemory(orTruncateTo: start, hasChanged: result.changes > 0)
     }
 
@@ -197,16 +221,20 @@ struct ResponseWriter {
 
     private var size: Int { json.bytes.count + stepErrors.bytes.count }
 
-    private mutating func reserveMemory() -> Bool {
+    /// - Parameter bytes: The size of what is written next.
+    private mutating func reserveMemory(adding bytes: Int = 0) -> Bool {
+        let size = size + bytes
         guard size <= limit, size <= counted || memory.reserve(size - counted) else { return false }
         counted = max(counted, size)
         return true
     }
 
     /// - Parameter hasChanged: Whether the statement has changed rows, so that the error must not invite a retry.
-    private mutating func reserveMemory(orTruncateTo start: Int, hasChanged: Bool) throws(HranaError) {
-        if reserveMemory() { return }
-        let isTooLarge = size > limit
+    private mutating func reserveMemory(adding bytes: Int = 0, orTruncateTo start: Int, hasChanged: Bool)
+        throws(HranaError)
+    {
+        if reserveMemory(adding: bytes) { return }
+        let isTooLarge = size + bytes > limit
         json.bytes.removeSubrange(start...)
         let reason = isTooLarge ? "the response would exceed \(limit) bytes" : "the gateway is out of memory for rows"
         if hasChanged { throw HranaError(.outcomeUnknown, "the statement has run, but its rows are lost: \(reason)") }

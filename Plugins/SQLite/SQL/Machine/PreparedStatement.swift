@@ -1,6 +1,12 @@
 #if SQLite
 import GRDBSQLite
 
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
 /// A compiled statement of a client.
 final class PreparedStatement {
     let handle: OpaquePointer
@@ -25,6 +31,14 @@ final class PreparedStatement {
 
     var columns: [String] {
         (0..<sqlite3_column_count(handle)).map { sqlite3_column_name(handle, $0).map { String(cString: $0) } ?? "" }
+    }
+
+    /// The size of the names and declared types of all columns. A short text can repeat a long name with `*`.
+    var columnBytes: Int {
+        func length(_ text: UnsafePointer<CChar>?) -> Int { text.map { strlen($0) } ?? 0 }
+        return (0..<sqlite3_column_count(handle)).reduce(0) {
+            $0 + length(sqlite3_column_name(handle, $1)) + length(sqlite3_column_decltype(handle, $1))
+        }
     }
 
     var declaredTypes: [String?] {
@@ -99,6 +113,29 @@ final class PreparedStatement {
             return (
                 type == SQLITE_TEXT ? .text(String(decoding: bytes, as: UTF8.self)) : .blob([UInt8](bytes)), count
             )
+        }
+    }
+}
+
+/// The memory that the parts of an ``SQLResult`` take on a 64-bit host, in bytes.
+///
+/// The numbers are constants, because they decide whether a write of a transaction succeeds.
+enum ResultMemory {
+    /// The header of an array or a string on the heap, with the overhead of the allocator.
+    private static let allocation = 48
+    /// A result and its three arrays. Its place in a growing array counts twice.
+    static let result = 3 * allocation + 2 * 40
+    /// The strings of a column's name and type, without their bytes.
+    static let column = 2 * (16 + allocation)
+    /// The array of a row, without its values. Its place in a growing array counts twice.
+    static let row = allocation + 2 * 8
+
+    static func bytes(of value: SQLValue) -> Int {
+        switch value {
+        // Shorter strings are stored inline.
+        case .text(let text) where text.utf8.count > 15: 24 + allocation + text.utf8.count
+        case .blob(let bytes): 24 + allocation + bytes.count
+        default: 24
         }
     }
 }

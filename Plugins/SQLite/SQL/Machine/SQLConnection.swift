@@ -20,6 +20,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         var commandBytes = 256 << 10
         /// The size of the rows that a command inserts or updates.
         var writtenBytes = 1 << 30
+        /// The memory of the results of a query, or of one statement in an interactive transaction.
         var queryBytes = 16 << 20
         var queryTime = Duration.seconds(30)
         /// The slow queries of all connections to the database; nil if they are not limited.
@@ -429,7 +430,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                 try expansion.check(outline, on: raw)
                 call.findings.isPragma = outline.begins(with: "pragma")
                 do {
-                    return try compile(text)?.0.description ?? SQLDescription()
+                    guard let (prepared, _) = try compile(text) else { return SQLDescription() }
+                    try countColumns(of: prepared)
+                    return prepared.description
                 } catch let error as SQLError where error.code == .notReadOnly {
                     var description = SQLDescription()
                     description.isReadOnly = false
@@ -564,7 +567,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             result.changes += last.changes
             results.removeLast()
         } else {
-            try count(bytes: 16)
+            try count(bytes: 16, memory: ResultMemory.result)
         }
         results.append(result)
     }
@@ -613,20 +616,20 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             if let refusal = call.findings.refusal { throw refusal }
             // The first step may compile the statement again, with other columns.
             if result.rows.isEmpty {
+                try countColumns(of: prepared)
                 result.columns = prepared.columns
                 if !rules.isQuery, result.columns.contains(where: StatementRules.isRandom) {
                     throw SQLError(.notAllowed, StatementRules.randomNames)
                 }
-                try count(bytes: result.columns.reduce(0) { $0 + 8 + $1.utf8.count })
                 result.declaredTypes = prepared.declaredTypes
-                try count(bytes: result.declaredTypes.reduce(0) { $0 + ($1?.utf8.count ?? 0) })
             }
             guard code == SQLITE_ROW else { break }
+            try count(bytes: 0, memory: ResultMemory.row)
             var row: [SQLValue] = []
             row.reserveCapacity(result.columns.count)
             for column in 0..<Int32(result.columns.count) {
                 guard let (value, bytes) = prepared.value(at: column) else { throw lastError() }
-                try count(bytes: 8 + bytes)
+                try count(bytes: 8 + bytes, memory: ResultMemory.bytes(of: value))
                 row.append(value)
             }
             result.rows.append(row)
@@ -749,10 +752,18 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     // MARK: Limits and errors
 
-    private func count(bytes: Int) throws(SQLError) {
-        call.resultBytes += bytes
+    private func countColumns(of prepared: PreparedStatement) throws(SQLError) {
+        let columns = Int(sqlite3_column_count(prepared.handle))
+        let bytes = prepared.columnBytes
+        try count(bytes: 8 * columns + bytes, memory: ResultMemory.column * columns + bytes)
+    }
+
+    /// Counts a part of the results: by its size if a client session keeps it, and otherwise by its memory.
+    private func count(bytes: Int, memory: Int) throws(SQLError) {
         // No session keeps the rows of a transaction.
-        let limit = rules.isQuery || call.isInTransaction ? limits.queryBytes : limits.commandBytes
+        let isKept = !rules.isQuery && !call.isInTransaction
+        call.resultBytes += isKept ? bytes : memory
+        let limit = isKept ? limits.commandBytes : limits.queryBytes
         guard call.resultBytes > limit else { return }
         let advice =
             rules.isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
