@@ -36,6 +36,7 @@ struct SlowQueryTests {
             tasks.append(Task { try await raft.query(Self.endless) })
             #expect(await eventually { machine.health.problems.map(\.severity) == [severity] })
         }
+        #expect(await eventually { machine.health.problems.contains { $0.message.contains("are rejected") } })
         let message = try #require(machine.health.problems.first).message
         #expect(message.hasPrefix("2 slow queries") && message.hasSuffix(Self.endless.replacing("'secret'", with: "?")))
         let rejected = await #expect(throws: RaftError.self) { try await raft.query(Self.endless) }

@@ -305,6 +305,36 @@ struct SQLiteMachineTests {
         #expect(throws: SQLError.self) { try bench.machine.withReader { try $0.describe(wide) } }
     }
 
+    @Test("A query that SQLite cannot interrupt is reported as overdue (H6)", arguments: [false, true])
+    func overdueQuery(isDescription: Bool) throws {
+        final class Observer {
+            let machine: SQLiteMachine
+            var problems: [RaftProblem] = []
+
+            init(_ machine: SQLiteMachine) { self.machine = machine }
+        }
+        let bench = try Bench {
+            $0.queryTimeout = .zero
+            $0.slowQueries.time = .zero
+        }
+        let observer = Observer(bench.machine)
+        let sql = "SELECT 'secret' < 'b' COLLATE missing"
+        try bench.machine.withReader { reader in
+            // SQLite calls this while it compiles, which no progress handler sees.
+            sqlite3_collation_needed(reader.connection.handle, Unmanaged.passUnretained(observer).toOpaque()) {
+                pointer, _, _, _ in
+                let observer = Unmanaged<Observer>.fromOpaque(pointer.unsafelyUnwrapped).takeUnretainedValue()
+                observer.problems = observer.machine.health.problems
+            }
+            if isDescription { _ = try? reader.describe(sql) } else { _ = try? reader.query([SQLStatement(sql)]) }
+        }
+        let problem = try #require(observer.problems.first)
+        #expect(problem.severity == .warning)
+        #expect(problem.message.hasPrefix("1 slow query is running, 1 overdue"))
+        #expect(problem.message.hasSuffix("SELECT ? < ? COLLATE missing"))
+        #expect(bench.machine.health.problems.isEmpty)
+    }
+
     @Test("The steps of a command do not depend on the cache, on reading the schema, or on the batch")
     func steps() throws {
         let schema = "CREATE TABLE t (a); CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; END"

@@ -91,7 +91,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     ///   - options: The settings of this member.
     public convenience init(at path: String, options: Options = Options()) {
         var options = options
-        options.limits.slowQueries = SlowQueries(options.slowQueries)
+        options.limits.slowQueries = SlowQueries(options.slowQueries, timeout: options.queryTimeout)
         options.limits.queryTime = options.queryTimeout
         if let bytes = options.maximumMemory { options.limits.memory = Int64(bytes) }
         let database = ReplicatedDatabase(at: path) { [limits = options.limits] uri, isReadOnly in

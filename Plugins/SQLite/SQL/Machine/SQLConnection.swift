@@ -80,8 +80,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         /// The steps between two calls of the progress handler, for a command.
         var interval = 0
         var isInTransaction = false
-        /// The statements of a query, until it is slow.
-        var quickQuery: [SQLStatement]?
+        var isSlowQuery = false
         /// The table that the running statement drops, if that must leave other tables unchanged.
         var protectedDrop: String?
     }
@@ -104,6 +103,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     private var isCacheForKeysOff = false
     private var expansion = Expansion()
     private let stack = DeepStack()
+    private let slot = SlowQueries.Slot()
     /// The virtual tables from before the statement that runs.
     private var virtualTables = VirtualTables()
     private var knowsVirtualTables = false
@@ -145,7 +145,10 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                 return connection.rules.authorize(
                     action, among: connection.virtualTables, &connection.call.findings)
             }, pointer)
+        limits.slowQueries?.add(slot)
     }
+
+    deinit { limits.slowQueries?.remove(slot) }
 
     static var mayDeferForeignKeys: Bool { false }
     var handle: OpaquePointer { raw.handle }
@@ -317,9 +320,10 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     }
 
     private func runWithinLimits(_ statements: [SQLStatement]) throws -> [SQLResult] {
-        if rules.isQuery { call.quickQuery = statements }
+        if rules.isQuery { slot.begin(statements.first?.sql ?? "") }
         defer {
-            if rules.isQuery, call.quickQuery.take() == nil { limits.slowQueries?.remove(of: ObjectIdentifier(self)) }
+            if rules.isQuery { slot.finish() }
+            if call.isSlowQuery { limits.slowQueries?.release(slot) }
         }
         // For a command, the handler runs only when one statement alone reaches the limit. Smaller intervals would
         // also count the statements with which SQLite reads its schema, and members do that at different times.
@@ -420,7 +424,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     /// Compiles the first statement of `sql` without running it. Even a read-only connection describes a write.
     func describe(_ sql: String) throws -> SQLDescription {
-        try stack.run {
+        slot.begin(sql)
+        defer { slot.finish() }
+        return try stack.run {
             call = Call()
             try beginStatement()
             return try sql.withCString { text in
@@ -850,10 +856,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         if now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
         if call.cancellation?.isCancelled == true { return stop(SQLError(.limit, "the query was cancelled")) }
         let start = deadline - limits.queryTime
-        if let slow = limits.slowQueries, now >= start + slow.limit.time, let statements = call.quickQuery.take(),
-            let error = slow.add(statements, of: ObjectIdentifier(self), since: start)
-        {
-            return stop(error)
+        if let slow = limits.slowQueries, !call.isSlowQuery, now >= start + slow.limit.time {
+            call.isSlowQuery = true
+            if let error = slow.admit(slot) { return stop(error) }
         }
         call.progressCalls += 1
         if let budget = call.budget, call.progressCalls * Self.queryInterval > budget.steps {

@@ -4,7 +4,8 @@ import Synchronization
 
 /// The queries of one member that have run for long. Any thread may use this object.
 ///
-/// Their number is limited, so that some of the node's 16 readers stay free for quick queries.
+/// Their number is limited, so that some of the node's 16 readers stay free for quick queries. But SQLite can neither
+/// interrupt nor report a single step or a compilation, so the problems depend only on the start time of each query.
 final class SlowQueries: Sendable {
     /// The time after which a query is slow, and the number of slow queries that may run at once.
     struct Limit {
@@ -13,27 +14,40 @@ final class SlowQueries: Sendable {
         var count = 12
     }
 
+    /// The running query of one connection. It has its own lock, so that quick queries do not contend.
+    final class Slot: Sendable {
+        fileprivate let query = Mutex<(start: ContinuousClock.Instant, sql: String)?>(nil)
+
+        func begin(_ sql: String) { query.withLock { $0 = (.now, sql) } }
+        func finish() { query.withLock { $0 = nil } }
+    }
+
     private struct State {
-        /// The start and the text of each slow query, by its connection.
-        var running: [ObjectIdentifier: (start: ContinuousClock.Instant, text: String)] = [:]
+        var slots: [ObjectIdentifier: Slot] = [:]
+        /// The slots whose queries count towards the limit.
+        var admitted: Set<ObjectIdentifier> = []
         var total = 0
         var rejected = 0
     }
 
     let limit: Limit
+    private let timeout: Duration
     private let state = Mutex(State())
 
-    init(_ limit: Limit) { self.limit = limit }
+    init(_ limit: Limit, timeout: Duration) {
+        self.limit = limit
+        self.timeout = timeout
+    }
 
-    /// Registers a query that has become slow. Returns the error with which it must stop; nil if it may continue.
-    func add(_ statements: [SQLStatement], of connection: ObjectIdentifier, since start: ContinuousClock.Instant)
-        -> SQLError?
-    {
-        let text = StatementOutline.withoutValues(statements.first?.sql ?? "", atMost: 200)
-        return state.withLock { state in
+    func add(_ slot: Slot) { state.withLock { $0.slots[ObjectIdentifier(slot)] = slot } }
+    func remove(_ slot: Slot) { state.withLock { $0.slots[ObjectIdentifier(slot)] = nil } }
+
+    /// Counts a query that has become slow. Returns the error with which it must stop; nil if it may continue.
+    func admit(_ slot: Slot) -> SQLError? {
+        state.withLock { state in
             state.total += 1
-            guard state.running.count >= limit.count else {
-                state.running[connection] = (start, text.split(whereSeparator: \.isNewline).joined(separator: " "))
+            guard state.admitted.count >= limit.count else {
+                state.admitted.insert(ObjectIdentifier(slot))
                 return nil
             }
             state.rejected += 1
@@ -44,19 +58,34 @@ final class SlowQueries: Sendable {
         }
     }
 
-    func remove(of connection: ObjectIdentifier) { state.withLock { $0.running[connection] = nil } }
+    /// Stops counting a slow query that has finished.
+    func release(_ slot: Slot) { state.withLock { _ = $0.admitted.remove(ObjectIdentifier(slot)) } }
 
-    /// A notice while a slow query runs, and a warning while further ones are rejected.
+    /// A notice while a slow query runs, and a warning while their number is at the limit or one is overdue.
     var problems: [RaftProblem] {
-        let running = state.withLock { Array($0.running.values) }
-        guard let oldest = running.min(by: { $0.start < $1.start }) else { return [] }
-        let isFull = running.count >= limit.count
+        let (running, isFull) = state.withLock { state in
+            (state.slots.values.compactMap { $0.query.withLock { $0 } }, state.admitted.count >= limit.count)
+        }
+        let now = ContinuousClock.now
+        let slow = running.map { (age: now - $0.start, sql: $0.sql) }.filter { $0.age >= limit.time }
+        guard let oldest = slow.max(by: { $0.age < $1.age }) else { return [] }
+        // A query needs a moment to notice its timeout.
+        let overdue = slow.count { $0.age - limit.time > timeout }
+        let start = String(decoding: oldest.sql.utf8.prefix(4096), as: UTF8.self)
+        let text = StatementOutline.withoutValues(start, atMost: 200).split(whereSeparator: \.isNewline)
         let message =
-            "\(running.count) slow \(running.count == 1 ? "query is" : "queries are") running"
+            "\(slow.count) slow \(slow.count == 1 ? "query is" : "queries are") running"
+            + (overdue > 0 ? ", \(overdue) overdue" : "")
             + "\(isFull ? ", and further ones are rejected" : ""); the oldest for "
-            + "\(oldest.start.duration(to: .now).components.seconds) s: \(oldest.text)"
-        let advice = "check the query with EXPLAIN QUERY PLAN, and add an index or run ANALYZE"
-        return [RaftProblem(message, advice: advice, severity: isFull ? .warning : .notice)]
+            + "\(oldest.age.components.seconds) s: \(text.joined(separator: " "))"
+        let advice =
+            overdue > 0
+            ? "SQLite cannot interrupt an overdue query: stop its client, and restart the node if other queries wait"
+            : "check the query with EXPLAIN QUERY PLAN, and add an index or run ANALYZE"
+        return [
+            RaftProblem(
+                message, advice: advice, severity: overdue > 0 || slow.count >= limit.count ? .warning : .notice)
+        ]
     }
 
     var metrics: [StateMachineMetric] {
