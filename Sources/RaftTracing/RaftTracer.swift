@@ -79,6 +79,13 @@ public struct RaftTracer: Sendable {
     /// A tracer with the spans of this one, which records no events.
     package var withoutEvents: RaftTracer { RaftTracer(core, scope: RaftTracer.silent.scope, context: context) }
 
+    /// Returns a tracer whose events of this level no later change of levels hides, unless they are hidden already.
+    package func keepingEnabled(_ level: TraceLevel) -> RaftTracer {
+        guard isSinkEnabled(level) else { return self }
+        let fixed = TracerScope(module: scope.module, level: level.rawValue, isRecorded: core.recorder != nil)
+        return RaftTracer(core, scope: fixed, context: context)
+    }
+
     /// Returns whether the sink or the flight recorder receives events of this level.
     @inlinable
     public func isEnabled(_ level: TraceLevel) -> Bool {

@@ -20,7 +20,14 @@ extension TraceField {
             key: "role", type: "text", meaning: "leader, follower, candidate, preCandidate, learner or removed."),
         Description(key: "index", type: "number", meaning: "A log index."),
         Description(key: "peer", type: "number", meaning: "The other node."),
-        Description(key: "address", type: "text", meaning: "An address, as in the settings file."),
+        Description(
+            key: "address", type: "text",
+            meaning: "An address, as in the settings file. Beside a caller, its IP address or its process."),
+        Description(
+            key: "caller", type: "text",
+            meaning: "The URI and the common name in a client's certificate, its user id, or anonymous."),
+        Description(key: "user", type: "text", meaning: "The user or the token by which a gateway knows a client."),
+        Description(key: "operation", type: "text", meaning: "A client's call, without secrets or values."),
         Description(key: "reason", type: "text", meaning: "The reason, as a short phrase."),
         Description(
             key: "count", type: "number",

@@ -86,8 +86,15 @@ final class FakeService: ClientService {
         completion(.success(()))
     }
 
-    func traits(of command: [UInt8], for role: ClientRole) -> CommandTraits {
-        CommandTraits(maximumDuration: command == Self.slowCommand ? .milliseconds(25) : .zero)
+    func traits(of command: [UInt8]) -> CommandTraits {
+        CommandTraits(
+            role: auditSummary(of: command) == nil ? .write : .operate,
+            maximumDuration: command == Self.slowCommand ? .milliseconds(25) : .zero)
+    }
+
+    /// Returns the text of a command that begins with `admin`. Such a command needs the role `operate`.
+    func auditSummary(of command: [UInt8]) -> String? {
+        command.starts(with: "admin".utf8) ? String(decoding: command, as: UTF8.self) : nil
     }
 
     /// The jobs of the thread for large commands; nil while there is no such thread.

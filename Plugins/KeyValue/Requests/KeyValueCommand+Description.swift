@@ -1,4 +1,9 @@
-import RaftCore
+public import RaftCore
+
+extension KeyValueCommand: AuditedCommand {
+    /// The ``description``, which has no secrets.
+    public var auditSummary: String { description }
+}
 
 extension KeyValueCommand: CustomStringConvertible {
     /// The command with its keys and names, such as `delete prefix "app/"`. It has no values, passwords or tokens.

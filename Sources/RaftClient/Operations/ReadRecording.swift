@@ -12,6 +12,7 @@ package struct ReadRecording: OperatorCall {
 
     package static let name = "recording"
     package static let policy = CallPolicy(role: .operate)
+    package var isAudited: Bool { false }
 
     /// The number of the first event that is wanted.
     var first: UInt64

@@ -21,6 +21,8 @@ package struct ReportArchive: OperatorCall, Hashable {
     /// True if an operator has said that no further reports are expected; otherwise nil.
     package var isRetired: Bool?
 
+    package var isAudited: Bool { isRetired == true }
+
     package init(cluster: ClusterID, stored: LogIndex? = nil, restorable: LogIndex? = nil, failure: String? = nil) {
         self.cluster = cluster
         self.stored = stored

@@ -11,6 +11,8 @@ package struct SetTraceLevel: OperatorCall {
     package var level: TraceLevel?
     /// The module to change; nil for all.
     package var module: String?
+
+    package var isAudited: Bool { level != nil }
 }
 
 /// The levels of a node's trace records, by module.

@@ -13,12 +13,15 @@ package protocol OperatorCall: Codable, Sendable {
 
     /// The node that a client asks for this value. Default: that of `policy`.
     var target: CallPolicy.Target { get }
+    /// Whether the audit log gets this value as JSON. Default: if the call needs the role `operate`.
+    var isAudited: Bool { get }
     /// Throws if a decoded value is not allowed, and the node does not check that anyway. Default: does nothing.
     func validate() throws(RaftError)
 }
 
 extension OperatorCall {
     package var target: CallPolicy.Target { Self.policy.target }
+    package var isAudited: Bool { Self.policy.role == .operate }
     package func validate() throws(RaftError) {}
 }
 

@@ -33,7 +33,7 @@ extension Raft {
 
     /// Proposes an encoded command, and calls back with its output and the index at which it was applied.
     /// - Parameters:
-    ///   - traits: The result of `StateMachineRelease.traits(of:atMost:role:)`, if the caller has it.
+    ///   - traits: The result of `StateMachineRelease.traits(of:atMost:)`, if the caller has it.
     ///   - call: The position of the command in its client session, or its idempotency key; nil without either.
     ///   - isRemote: Whether a node that does not lead rejects the command, and does not forward it (rule W11).
     package func propose(

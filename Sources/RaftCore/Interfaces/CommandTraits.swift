@@ -55,3 +55,12 @@ public struct CommandTraits: Hashable, Sendable {
         self.maximumGrowth = maximumGrowth
     }
 }
+
+/// A command that can describe itself for the audit log.
+///
+/// A node logs each command of a client that needs the role `operate`. Without this protocol, the record does not say
+/// which command it was.
+public protocol AuditedCommand {
+    /// The change in one line, such as `delete user alice`. It must not contain passwords, tokens or their hashes.
+    var auditSummary: String { get }
+}

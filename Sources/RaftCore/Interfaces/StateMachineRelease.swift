@@ -15,6 +15,8 @@ package struct StateMachineRelease: Sendable {
     private let traitsOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> CommandTraits
     /// Returns the hash by which a retry with an idempotency key is recognised (rule W12).
     private(set) var fingerprint: @Sendable (UnsafeRawBufferPointer) -> UInt64 = { XXH64.hash($0) }
+    /// Returns the summary of a command for the audit log; nil unless it is an ``AuditedCommand``.
+    package private(set) var auditSummary: @Sendable (UnsafeRawBufferPointer) -> String? = { _ in nil }
 
     package init(version: Int, traitsOfCommand: @escaping @Sendable (UnsafeRawBufferPointer) throws -> CommandTraits) {
         self.version = version
@@ -28,6 +30,9 @@ package struct StateMachineRelease: Sendable {
         }
         self = StateMachineRelease(version: Machine.version) { try Machine._traits(ofEncoded: $0) }
         fingerprint = { Machine.fingerprint(of: $0) }
+        if Machine.Command.self is any AuditedCommand.Type {
+            auditSummary = { (try? Machine.decodeCommand($0) as? any AuditedCommand)?.auditSummary }
+        }
         usesTime = Machine.usesTime
         library = (machine.stored as? any UpgradeAwareStateMachine)?.library
         name = Machine.name
@@ -42,20 +47,10 @@ package struct StateMachineRelease: Sendable {
     }
 
     /// Returns the traits of an encoded command.
-    /// - Throws: `RaftError` if the command has more than `limit` bytes, cannot be decoded, or needs more than `role`.
-    package func traits(
-        of payload: [UInt8], atMost limit: Int, role: ClientRole = .operate
-    ) throws(RaftError) -> CommandTraits {
+    /// - Throws: `RaftError` if the command has more than `limit` bytes, or cannot be decoded.
+    package func traits(of payload: [UInt8], atMost limit: Int) throws(RaftError) -> CommandTraits {
         try Self.checkSize(of: payload, atMost: limit)
-        let traits: CommandTraits
-        do { traits = try payload.withUnsafeBytes { try traitsOfCommand($0) } } catch { throw undecodable(error) }
-        guard role >= traits.role else {
-            let message =
-                "this command needs the role \(traits.role), but the certificate of this client has the role \(role): "
-                + "use one with the role \(traits.role)"
-            throw RaftError(.refused, message, outcome: .rejected)
-        }
-        return traits
+        do { return try payload.withUnsafeBytes { try traitsOfCommand($0) } } catch { throw undecodable(error) }
     }
 
     /// Returns the error for a forwarded command that this release cannot decode; nil if it can (rule T4).

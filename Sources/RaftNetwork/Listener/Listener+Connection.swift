@@ -10,6 +10,8 @@ extension Listener {
         let listener: Listener
         /// The owner of the client's certificate. Nil without a certificate whose URI counts.
         package internal(set) var owner: CertifiedIdentity?
+        /// The common name in the client's verified certificate, if any.
+        package internal(set) var commonName: String?
         /// The role of the client. Nil if the protocol must decide on ``tlsClient``.
         package internal(set) var role: ClientRole?
         /// The client, if TLS has left its admission to the protocol.
@@ -36,6 +38,11 @@ extension Listener {
         /// could keep the descriptor for seconds.
         package func close() { channel.closeSocket() }
     }
+}
+
+/// The user event with the common name of a client's verified certificate. Comes before the client is announced.
+struct CommonName: Sendable {
+    let name: String
 }
 
 /// The handler that waits until the client of a new connection is known, and then makes way for the protocol.
@@ -66,6 +73,8 @@ final class ClientIdentifier: ChannelInboundHandler, RemovableChannelHandler {
             passToOwner(context, as: nil)
         } else if let negotiated = event as? NegotiatedProtocol {
             connection.applicationProtocol = negotiated.name
+        } else if let common = event as? CommonName {
+            connection.commonName = common.name
         } else if event is ChannelShouldQuiesceEvent {
             connection.close()
         }

@@ -80,6 +80,9 @@ final class TLSGate: ChannelInboundHandler {
         // At another moment for each connection, as all could have been made at once.
         schedule(context, in: .nanoseconds(.random(in: 0...pause.nanoseconds))) { [self] in check(context) }
         if let negotiated { context.fireUserInboundEventTriggered(NegotiatedProtocol(name: negotiated)) }
+        if listener != nil, case .certified(let name?, _, _) = client {
+            context.fireUserInboundEventTriggered(CommonName(name: name))
+        }
         guard let owner, !defersAdmission else { return context.fireUserInboundEventTriggered(client) }
         context.fireUserInboundEventTriggered(CertificateEvent.verified(owner))
     }

@@ -8,7 +8,7 @@ import RaftTracing
 ///
 /// `@unchecked Sendable`: answers come from any thread. Until `ReplyOutbox` has passed them to the event loop of the
 /// connection, they use only constants of the connection and of its hub, which are `Sendable`. Only the event loop uses
-/// `opener` and `slowTime`.
+/// `opener` and `slowTime`. Only the thread that serves the request sets `observer`, before it can be answered.
 final class ClientCall: @unchecked Sendable {
     let connection: ServerConnection
     /// The number that the client gave to the request.
@@ -22,7 +22,8 @@ final class ClientCall: @unchecked Sendable {
     private let name: String
     /// The request's number in `ClientCounters`.
     private let number: Int
-    private let span: OpenSpan?
+    /// The function that gets the answer, for a span or the audit log. Most requests have none.
+    @exclusivity(unchecked) private var observer: ((ClientResponse.Kind) -> Void)?
     /// The trace context for the work that the request causes; nil if it is not traced.
     let trace: TraceContext?
     /// The request, if this node may relay it to the leader.
@@ -57,10 +58,9 @@ final class ClientCall: @unchecked Sendable {
             relayable = connection.allowsRelay ? request : nil
         }
         if hub.tracer.hasSpans, let span = hub.tracer.startSpan(.serve, in: request.trace, [.message(name)]) {
-            self.span = span
+            observer = { [tracer = hub.tracer] in tracer.end(span, $0) }
             trace = span.context
         } else {
-            span = nil
             trace = nil
         }
     }
@@ -74,8 +74,7 @@ final class ClientCall: @unchecked Sendable {
         hub.tracer.trace(
             .requestCompleted, "\(name): \(response.outcome)",
             fields: [.message(name), .outcome(response.outcome), .index(response.index.rawValue)])
-        // Most requests have no span. To see that in `span` alone would take longer.
-        if trace != nil, let span { hub.tracer.end(span, response) }
+        observer?(response)
         hub.outbox.send(ClientResponse(response), to: self)
     }
 
@@ -85,6 +84,30 @@ final class ClientCall: @unchecked Sendable {
         connection.hub.outbox.run { [self] in
             let start = { [self] in if !relay(to: leader) { answer(.error(error)) } }
             if relayable?.isQuery == true { connection.relayQuery(id, start) } else { start() }
+        }
+    }
+
+    /// Rejects the request because its client lacks a role, and logs that. Call it on the event loop.
+    @inline(never)
+    func deny(_ message: String) {
+        connection.audit.recordDenial(of: name, reason: message)
+        answer(RaftError(.refused, message, outcome: .rejected))
+    }
+
+    /// Passes the final answer to `body`, on any thread, also if the request is relayed or its client has left.
+    func observeAnswer(_ body: @escaping (ClientResponse.Kind) -> Void) {
+        observer = { [earlier = observer] response in
+            earlier?(response)
+            body(response)
+        }
+    }
+
+    /// Logs the request as an operator's action when it is answered.
+    func recordOutcome(of operation: String, in audit: AuditLog) {
+        observeAnswer { response in
+            guard case .error(let error) = response else { return audit.recordOperation(operation) }
+            // The client goes on to the leader, which logs the call.
+            if !error.isRedirect { audit.recordOperation(operation, failedWith: error) }
         }
     }
 

@@ -22,6 +22,7 @@ final class ClientConnections {
     let slowCommands: SlowCommands
     let tally: ClientCounters
     let tracer: RaftTracer
+    let audit: AuditLog
     let calls: OperatorCalls
     let traceLevels: TemporaryTraceLevels
     /// Returns why the owner of a certificate may not be a client, or nil.
@@ -66,6 +67,7 @@ final class ClientConnections {
         self.tracer = tracer
         self.tally = tally
         self.rejection = rejection
+        audit = AuditLog(tracer: tracer)
         traceLevels = TemporaryTraceLevels(of: tracer, on: eventLoop, timeout: limits.traceLevelTimeout)
         var calls = OperatorCalls(tally: tally, executor: executor)
         calls.serve(SetTraceLevel.self) { [traceLevels] in try traceLevels.set($0) }

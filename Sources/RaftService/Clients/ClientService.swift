@@ -14,9 +14,11 @@ package protocol ClientService: Sendable {
     var wakeUps: WakeUps { get }
 
     /// Decodes a command, and returns its traits.
-    /// - Throws: If no node could decode the command, or if it needs a higher role than the client's. A follower checks
-    ///   that too, because a relayed command has the rights of a member (rule N3).
-    func traits(of command: [UInt8], for role: ClientRole) throws(RaftError) -> CommandTraits
+    /// - Throws: If no node could decode the command.
+    func traits(of command: [UInt8]) throws(RaftError) -> CommandTraits
+
+    /// Decodes a command, and returns its summary if it is an `AuditedCommand`.
+    func auditSummary(of command: [UInt8]) -> String?
 
     /// Runs `work` on the thread that decodes large commands, or returns false if there is none.
     func scheduleDecoding(_ work: @escaping @Sendable () -> Void) -> Bool

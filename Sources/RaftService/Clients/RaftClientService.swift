@@ -35,9 +35,11 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     var node: NodeID { raft.host.node }
     var wakeUps: WakeUps { raft.wakeUps }
 
-    func traits(of command: [UInt8], for role: ClientRole) throws(RaftError) -> CommandTraits {
-        try release.traits(of: command, atMost: maximumCommandBytes, role: role)
+    func traits(of command: [UInt8]) throws(RaftError) -> CommandTraits {
+        try release.traits(of: command, atMost: maximumCommandBytes)
     }
+
+    func auditSummary(of command: [UInt8]) -> String? { command.withUnsafeBytes(release.auditSummary) }
 
     func scheduleDecoding(_ work: @escaping @Sendable () -> Void) -> Bool { decoder.schedule(work) }
 

@@ -3,6 +3,7 @@ import RaftCore
 import RaftMembership
 import RaftNetwork
 import RaftTracing
+import Synchronization
 
 // Passes each request to the service that answers it.
 extension ServerConnection {
@@ -19,7 +20,7 @@ extension ServerConnection {
             let message =
                 "this request needs the role \(role), but the certificate of this client belongs to \(owner): use one "
                 + "with the role \(role)"
-            return call.answer(RaftError(.refused, message, outcome: .rejected))
+            return call.deny(message)
         }
         // An open stream must not end because other requests wait.
         guard hasCapacity || request.kind.isForOpenStream else {
@@ -33,15 +34,15 @@ extension ServerConnection {
         // Decoding a large command takes long, and the driver shares this thread.
         if command.count > 1 << 16, decodeLater(command, as: position, for: call) { return }
         do {
-            propose(command, try hub.service.traits(of: command, for: role), as: position, for: call)
+            propose(command, try hub.service.traits(of: command), as: position, for: call)
         } catch {
             call.answer(error)
         }
     }
 
     private func decodeLater(_ command: [UInt8], as position: SessionRequest?, for call: ClientCall) -> Bool {
-        let isScheduled = hub.service.scheduleDecoding { [service = hub.service, outbox = hub.outbox, role] in
-            let traits = Result { () throws(RaftError) in try service.traits(of: command, for: role) }
+        let isScheduled = hub.service.scheduleDecoding { [service = hub.service, outbox = hub.outbox] in
+            let traits = Result { () throws(RaftError) in try service.traits(of: command) }
             outbox.run {
                 let connection = call.connection
                 connection.setHasWaitingCommand(false)
@@ -59,6 +60,7 @@ extension ServerConnection {
     private func propose(
         _ command: [UInt8], _ traits: CommandTraits, as position: SessionRequest?, for call: ClientCall
     ) {
+        if traits.role == .operate, !authorize(operatorsCommand: command, for: call) { return }
         func start() {
             hub.service.propose(command, traits: traits, as: position, trace: call.trace) {
                 call.answer($0) { .output($0.output, $0.index) }
@@ -67,6 +69,23 @@ extension ServerConnection {
         // A member has limited the slow commands of its clients already.
         guard traits.maximumDuration > .zero, !isFromMember else { return start() }
         hub.slowCommands.add(call, taking: traits.maximumDuration, propose: start)
+    }
+
+    /// Denies a command that needs the role `operate`, or returns true and has its outcome logged.
+    ///
+    /// A follower checks that too, because a relayed command has the rights of a member (rule N3).
+    @inline(never)
+    private func authorize(operatorsCommand command: [UInt8], for call: ClientCall) -> Bool {
+        guard role == .operate else {
+            call.deny(
+                "this command needs the role operate, but the certificate of this client has the role \(role): "
+                    + "use one with the role operate")
+            return false
+        }
+        // Decoding a large command again would delay the driver.
+        let summary = command.count > 1 << 16 ? nil : hub.service.auditSummary(of: command)
+        call.recordOutcome(of: summary ?? "a command of \(command.count) bytes", in: audit)
+        return true
     }
 
     private func serve(_ request: ClientRequest, _ call: ClientCall) {
@@ -139,9 +158,7 @@ extension ServerConnection {
 
     private func passToGateway(_ request: GatewayRequest, for call: ClientCall) {
         // The request names its own role, which only a member is trusted to have checked (rule N3).
-        guard isFromMember else {
-            return call.answer(RaftError(.refused, "only members may relay requests to a gateway", outcome: .rejected))
-        }
+        guard isFromMember else { return call.deny("only members may relay requests to a gateway") }
         guard let serve = hub.gateways[request.gateway] else {
             let name = request.gateway.prefix(64)
             let message = "node \(hub.service.node) does not run the gateway \(name): configure it on every voter"
@@ -174,6 +191,12 @@ extension ServerConnection {
 
     private func readEntries(from index: LogIndex, for call: ClientCall) {
         guard unread.hasCapacity else { return call.answer(.unreadAnswers) }
+        if !hasReadEntries.load(ordering: .relaxed) {
+            call.observeAnswer { [self, audit] response in
+                guard case .bytes = response, !hasReadEntries.exchange(true, ordering: .relaxed) else { return }
+                audit.recordOperation("read the log from entry \(index)")
+            }
+        }
         unread.add(LogPage.maximumBytes)
         hub.calls.startTask { [service = hub.service, unread] in
             do throws(RaftError) {

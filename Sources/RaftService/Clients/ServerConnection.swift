@@ -5,6 +5,7 @@ import RaftCore
 import RaftMembership
 import RaftNetwork
 import RaftTransportUnix
+import Synchronization
 
 /// The node's end of one client connection: reads the hello and requests, and writes answers. Used on its event loop.
 ///
@@ -75,6 +76,10 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private var isReadWanted = false
     /// The client at the other end.
     private(set) var client = SessionOpenings.Client.unknown
+    /// The audit log of the client. For a relay that is the member, which logs its own client too.
+    private(set) lazy var audit = hub.audit.forClient(of: connection)
+    /// Whether the audit log says that the client reads entries. An archiver does so several times a second.
+    let hasReadEntries = Atomic(false)
     let unread: UnreadAnswers
     private var deadline: Scheduled<Void>?
     private var retirement = Retirement.notBegun

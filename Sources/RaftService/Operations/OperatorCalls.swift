@@ -14,7 +14,7 @@ package struct OperatorCalls: Sendable {
         /// The number of the call in `ClientCounters`.
         let number: Int
         /// Decodes the call, runs it, and returns the JSON of its reply.
-        fileprivate let run: @Sendable (EncodedCall, UnreadAnswers) async throws(RaftError) -> [UInt8]
+        fileprivate let run: @Sendable (EncodedCall, ClientCall, AuditLog) async throws(RaftError) -> [UInt8]
     }
 
     private(set) var handlers: [String: Handler] = [:]
@@ -33,14 +33,21 @@ package struct OperatorCalls: Sendable {
     ) {
         precondition(handlers[Call.name] == nil, "two calls have the name \(Call.name)")
         handlers[Call.name] = Handler(name: Call.name, policy: Call.policy, number: tally.addCall(named: Call.name)) {
-            encoded, unread throws(RaftError) in
+            encoded, request, audit throws(RaftError) in
             let call = try encoded.decode(as: Call.self)
+            if call.isAudited {
+                // Encoded again, so that a client cannot pad its arguments out of the record.
+                let arguments = String(decoding: WireJSON.encode(call), as: UTF8.self)
+                request.recordOutcome(of: "\(Call.name) \(arguments)", in: audit)
+            }
             let reply: Call.Reply
             do { reply = try await answer(call) } catch {
                 throw error as? RaftError ?? RaftError(.refused, "\(error)", outcome: .unknown)
             }
             // Encoding takes the thread from all other calls, so a client that has left or does not read gets none.
-            if Call.policy.cost == .largeReport, !unread.hasCapacity { throw RaftError.unreadAnswers }
+            if Call.policy.cost == .largeReport, !request.connection.unread.hasCapacity {
+                throw RaftError.unreadAnswers
+            }
             return WireJSON.encode(reply)
         }
     }
@@ -49,10 +56,10 @@ package struct OperatorCalls: Sendable {
     /// - Returns: A function that cancels the task; nil if this node does not know the call, and has not answered it.
     func start(_ encoded: EncodedCall, for call: ClientCall) -> (@Sendable () -> Void)? {
         guard let handler = handlers[encoded.name] else { return nil }
-        let task = startTask {
+        let task = startTask { [audit = call.connection.audit] in
             await TraceContext.ofRequest.withValue(call.trace) {
                 do throws(RaftError) {
-                    call.answer(.reply(try await handler.run(encoded, call.connection.unread)))
+                    call.answer(.reply(try await handler.run(encoded, call, audit)))
                 } catch {
                     call.answer(error)
                 }

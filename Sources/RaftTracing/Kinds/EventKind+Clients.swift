@@ -25,6 +25,27 @@ extension EventKind {
             "A client connection was rejected. The reason says why.")
     }
 
+    @inlinable package static var loginFailed: EventKind {
+        EventKind(
+            "raft.login.failed", id: "63a307f3235a4bc6b631f1e58c2fbf37", level: .notice,
+            fields: "caller address user reason count",
+            "A client sent a wrong password or an unknown token. Rate limited: count earlier ones were not logged.")
+    }
+
+    @inlinable package static var callDenied: EventKind {
+        EventKind(
+            "raft.call.denied", id: "0feb046de2b546a682117d2900122d82", level: .notice,
+            fields: "caller address user operation reason count",
+            "A client lacks the role or the permission for a call. Rate limited: count earlier ones were not logged.")
+    }
+
+    @inlinable package static var operationCompleted: EventKind {
+        EventKind(
+            "raft.operation.completed", id: "33166cb862d941c1ac91fbc1d6940c5d", level: .notice,
+            fields: "caller address user operation outcome reason count",
+            "An operator requested a change or a backup. Only records with the outcome rejected are rate limited.")
+    }
+
     @inlinable package static var gatewayClosed: EventKind {
         EventKind(
             "raft.gateway.closed", id: "7a9aae2e69a84683a587ffe1295969d1", level: .warning, fields: "reason",

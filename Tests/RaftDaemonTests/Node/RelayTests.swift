@@ -21,6 +21,7 @@ struct RelayTests {
         /// The address for clients of node 2.
         let entrance: RaftAddress
         let certificates: TestCertificates?
+        let sinks = [MemorySink(), MemorySink()]
 
         /// - Parameter gateway: The gateway `echo`, and the nodes that run it.
         init(usesTLS: Bool = false, gateway: (module: RaftModule, nodes: [Int])? = nil) async throws {
@@ -53,7 +54,7 @@ struct RelayTests {
                 nodes.append(
                     try await DaemonNode.start(
                         configuration: try load(nil, settings: settings, registry: registry), registry: registry,
-                        tracer: .silent))
+                        tracer: RaftTracer(sink: sinks[id - 1], level: .notice)))
             }
             try await nodes[0].raft.bootstrap([1: addresses[0]])
             try await nodes[0].raft.wait(for: .role(.leader))
@@ -228,6 +229,25 @@ struct RelayTests {
         #expect(change?.message.contains("needs the role operate") == true)
         for client in [reader, writer] { await client.close() }
         await cluster.shutdown()
+    }
+
+    @Test("The first member logs a relayed change with its client, and the leader with that member (W11)")
+    func audit() async throws {
+        let cluster = try await Cluster(usesTLS: true)
+        let admin = cluster.client()
+        let change = KeyValueCommand.access(.addUser("alice", passwordHash: Array("hunter2".utf8)))
+        _ = try await admin.propose(try change.encoded())
+        _ = try await admin.call(BeginBackup(isStale: false))
+        await admin.close()
+        await cluster.shutdown()
+        func records(of node: Int) -> [String] {
+            cluster.sinks[node - 1].events(of: .operationCompleted).map(\.message).filter { $0.contains(" done: ") }
+        }
+        func expected(_ caller: String) -> [String] {
+            ["add user alice", #"backup {"isStale":false}"#].map { "operation done: 127.0.0.1 (\(caller)): \($0)" }
+        }
+        #expect(records(of: 2) == expected("raft://test/clients/operate, CN client that may operate"))
+        #expect(records(of: 1) == expected("raft://test/members/2"))
     }
 
     @Test("The first member refuses a command that needs a higher role, in a session and without one (N3, W11)")
