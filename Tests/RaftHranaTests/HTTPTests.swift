@@ -6,8 +6,10 @@ import NIOEmbedded
 import NIOPosix
 import RaftCore
 import RaftMembership
+import RaftNetwork
 import RaftSQLite
 import RaftTesting
+import RaftTracing
 import ServiceLifecycle
 import TestHelpers
 import Testing
@@ -201,7 +203,8 @@ struct HTTPTests {
             for text in ["", "POST /v2/pipeline HTTP/1.1\r\ncontent-length: 9\r\n\r\n"] {
                 let channel = EmbeddedChannel()
                 channel.connect(to: try SocketAddress(unixDomainSocketPath: "x"), promise: nil)
-                try cluster.leader.configureWithoutRole(channel, meter: GatewayClient(role: .read).meter)
+                try cluster.leader.configureWithoutRole(
+                    channel, meter: GatewayClient(role: .read).meter, audit: AuditLog())
                 channel.embeddedEventLoop.advanceTime(by: .seconds(4))
                 channel.pipeline.fireChannelRead(ByteBuffer(string: text))
                 #expect(channel.isActive)
@@ -225,6 +228,34 @@ struct HTTPTests {
     }
 
     // MARK: Tokens
+
+    @Test("The client's own member logs an unknown token and a denied statement, without either text (N3, W11)")
+    func audit() async throws {
+        try await Cluster.run { cluster in
+            let path = cluster.directory.path
+            try Data("read \(Self.abc)".utf8).write(to: URL(filePath: path + "/tokens"))
+            let relay = GatewayRelay { bytes, role, _ in await cluster.leader.serveRelayed(bytes, role: role) }
+            let gateway = try HranaGateway(cluster.nodes[1], relay: relay, tokensPath: path + "/tokens")
+            let sink = MemorySink()
+            var options = GatewayServer.Options(name: "hrana", addresses: [try RaftAddress("unix:\(path)/audit.sock")])
+            options.listener.sockets.tracer = RaftTracer(sink: sink, level: .notice)
+            let server = GatewayServer(gateway, options)
+            try await server.listen()
+            let running = Task { try await server.run() }
+            // Only the leader runs a transaction. The error before the denial must not hide it.
+            let body = pipeline(["BEGIN", "wrong", "INSERT INTO t (b) VALUES ('hunter2')"].map { execute($0) })
+            for token in ["hunter2", "abc"] {
+                let request = post(body, Self.last + "authorization: Bearer \(token)\r\n")
+                _ = try await Client(of: path + "/audit.sock", sending: request).statuses()
+            }
+            running.cancel()
+            try await running.value
+            #expect(sink.events.map(\.kind) == [.loginFailed, .callDenied])
+            let fields = sink.events.last?.fields.prefix(3).map(\.value.description)
+            #expect(fields == ["uid \(geteuid())", "pid \(getpid())", "token ba7816bf"])
+            #expect(!"\(sink.events)".contains("hunter2"))
+        }
+    }
 
     /// The SHA-256 hashes of `abc` and `def`.
     private static let abc = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"

@@ -39,6 +39,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private let gateway: HranaGateway
     private let role: ClientRole?
     private let meter: GatewayMeter
+    private var audit: AuditLog?
     private var context: ChannelHandlerContext?
     private var executor: EventLoopTaskExecutor?
     private var timer: Scheduled<Void>?
@@ -67,7 +68,8 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     private var limits: Limits { gateway.limits }
 
-    func attach(to channel: any Channel) throws {
+    func attach(to channel: any Channel, audit: AuditLog) throws {
+        self.audit = audit
         var heads = NIOHTTPDecoderLimitConfiguration()
         heads.maxHeaderFieldSize = 16 << 10
         heads.maxHeaderListSize = 32 << 10
@@ -153,6 +155,9 @@ final class HTTPConnection: ChannelDuplexHandler {
             }
         } catch {
             exchange.action = .reject(error)
+            // Logged at once, because a client can tell a valid token without completing its request.
+            if error.code == .unauthorized { audit?.recordFailedLogin(reason: error.message) }
+            if error.code == .forbidden { audit?.recordDenial(of: name ?? "a request", reason: error.message) }
         }
         // A client that has shown no credentials must not keep its slot.
         let isKnown = if case .run = exchange.action { true } else { role != nil }
@@ -234,7 +239,12 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     private func send(_ response: Response, to exchange: Exchange, ending call: GatewayMeter.Call) {
-        call.end(error: response.error?.name, isCausedByClient: response.error?.isCausedByServer == false)
+        if let error = response.error {
+            call.end(error: error.name, isCausedByClient: !error.isCausedByServer)
+            recordIfDenied(exchange, with: error)
+        } else {
+            call.end()
+        }
         guard let context else { return }
         meter.addSent(bytes: response.body.count)
         phase = .sending
@@ -251,6 +261,17 @@ final class HTTPConnection: ChannelDuplexHandler {
             self.deadline = context.eventLoop.now + timeout
             self.serveNext()
         }
+    }
+
+    /// Logs a request of which this node or the leader has denied a part. Its SQL is left out, because it has values.
+    private func recordIfDenied(_ exchange: Exchange, with error: HranaError.Code) {
+        guard case .run = exchange.action, error == .notAllowed || error == .forbidden else { return }
+        let reason =
+            error == .forbidden
+            ? "the stream belongs to a higher role" : "a statement needs a higher role, or is not allowed at all"
+        audit?.recordDenial(
+            of: String(exchange.head.uri.prefix { $0 != "?" }), user: Tokens.name(in: exchange.head.headers),
+            reason: reason)
     }
 
     /// Returns the head and the body in one buffer, so that they take one system call and one record of TLS.

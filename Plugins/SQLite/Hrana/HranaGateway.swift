@@ -43,11 +43,11 @@ final class HranaGateway: AuthenticatingGateway, RelayingGateway, ProblemReporte
     var applicationProtocols: [String] { ["http/1.1"] }
 
     func configure(_ channel: any Channel, for client: GatewayClient) throws {
-        try HTTPConnection(of: self, role: client.role, meter: client.meter).attach(to: channel)
+        try HTTPConnection(of: self, role: client.role, meter: client.meter).attach(to: channel, audit: client.audit)
     }
 
-    func configureWithoutRole(_ channel: any Channel, meter: GatewayMeter) throws {
-        try HTTPConnection(of: self, role: nil, meter: meter).attach(to: channel)
+    func configureWithoutRole(_ channel: any Channel, meter: GatewayMeter, audit: AuditLog) throws {
+        try HTTPConnection(of: self, role: nil, meter: meter).attach(to: channel, audit: audit)
     }
 
     func run() async { await router.run() }

@@ -1,5 +1,6 @@
 #if SQLite
 import Crypto
+import NIOHTTP1
 import RaftCore
 import RaftFiles
 import RaftSQLite
@@ -48,6 +49,14 @@ struct Tokens {
             }
             guard roles.updateValue(role, forKey: hash) == nil else { throw problem("the hash is given twice") }
         }
+    }
+
+    /// Returns the name of an authenticated request's token in the audit log: the first 8 digits of its hash.
+    static func name(in headers: HTTPHeaders) -> String? {
+        let words = headers.first(name: "authorization")?.split(separator: " ", maxSplits: 1) ?? []
+        guard words.count == 2 else { return nil }
+        let hash = SHA256.hash(data: Array(words[1].drop { $0 == " " }.utf8))
+        return "token " + Array(hash).prefix(4).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
     /// Returns the role of a token; nil if it is unknown.

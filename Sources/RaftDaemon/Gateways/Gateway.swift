@@ -1,5 +1,6 @@
 public import NIOCore
 public import RaftCore
+public import RaftService
 
 /// A server for clients that speak another protocol, such as HTTP. The daemon listens for it.
 ///
@@ -84,7 +85,7 @@ public protocol AuthenticatingGateway: Gateway {
     ///
     /// The daemon calls it in place of ``Gateway/configure(_:for:)``, and sets no timeout.
     /// - Throws: An error to close the channel at once. The daemon logs it.
-    func configureWithoutRole(_ channel: any Channel, meter: GatewayMeter) throws
+    func configureWithoutRole(_ channel: any Channel, meter: GatewayMeter, audit: AuditLog) throws
 
     /// Reloads the credentials. The daemon calls it at each reload, on a thread that may block.
     /// - Throws: A one-line error, which the daemon logs. The old credentials must stay in use then.
@@ -100,6 +101,8 @@ public struct GatewayClient: Sendable {
     public var applicationProtocol: String?
     /// The meter for the client's calls. All connections of an event loop share one meter.
     public var meter = GatewayMeter()
+    /// The log for the client's failed logins, denied calls, and actions as an operator.
+    public var audit = AuditLog()
     /// The common name in the client's verified certificate; nil if there is none.
     public var commonName: String?
 

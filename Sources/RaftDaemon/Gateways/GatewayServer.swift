@@ -2,6 +2,7 @@ import NIOCore
 import NIOPosix
 public import RaftCore
 import RaftNetwork
+import RaftService
 package import RaftTracing
 public import ServiceLifecycle
 import Synchronization
@@ -54,6 +55,7 @@ public final class GatewayServer: Service {
     private let options: Options
     private let eventLoops: MultiThreadedEventLoopGroup
     private let listener: Listener
+    private let audit: AuditLog
     private let hasListened = Atomic<Bool>(false)
     private let isOpen = Atomic<Bool>(true)
     private let roles: Mutex<GatewayRoles>
@@ -75,6 +77,7 @@ public final class GatewayServer: Service {
         var options = options
         options.listener.sockets.applicationProtocols = ApplicationProtocols(gateway.applicationProtocols)
         roles = Mutex(options.roles)
+        audit = AuditLog(tracer: options.listener.sockets.tracer)
         self.gateway = gateway
         self.options = options
         eventLoops = Self.threads.withLock { [name = options.name, count = options.threads] threads in
@@ -119,13 +122,15 @@ public final class GatewayServer: Service {
                         handler.close(after: Self.timeoutWhileClosed)
                         return try channel.pipeline.syncOperations.addHandler(RejectionHandler.unavailable)
                     }
-                    return try gateway.configureWithoutRole(channel, meter: meter)
+                    return try gateway.configureWithoutRole(
+                        channel, meter: meter, audit: audit.forClient(of: connection))
                 }
                 connection.logRejection(becauseClient: reason)
                 handler.close(after: Self.rejectionTimeout)
                 return try gateway.configureForRejection(channel, reason: "this client \(reason)", meter: meter)
             }
             client.meter = meter
+            client.audit = audit.forClient(of: connection)
             if case .certified(let name, _, _) = connection.tlsClient { client.commonName = name }
             try guardAgainstWebPages()
             guard isOpen.load(ordering: .sequentiallyConsistent) else {

@@ -11,6 +11,7 @@ struct HranaError: Error, Equatable {
         static let busy = Code(name: "SQLITE_BUSY")
         static let tooBig = Code(name: "SQLITE_TOOBIG")
         static let interrupted = Code(name: "SQLITE_INTERRUPT")
+        static let notAllowed = Code(name: "SQLITE_AUTH")
         static let outcomeUnknown = Code(name: "OUTCOME_UNKNOWN")
         static let invalidArguments = Code(name: "ARGS_INVALID")
         static let invalidSQLID = Code(name: "SQL_ID_INVALID")
@@ -67,7 +68,7 @@ struct HranaError: Error, Equatable {
             case .limit: .tooBig
             case .aborted: Code(name: "TRANSACTION_TIMEOUT")
             case .full: Code(name: "SQLITE_FULL")
-            case .notAllowed: Code(name: "SQLITE_AUTH")
+            case .notAllowed: .notAllowed
             case .noStatement: Code(name: "SQL_NO_STATEMENT")
             case .manyStatements: Code(name: "SQL_MANY_STATEMENTS")
             default: Self.resultCodes[error.resultCode] ?? Code(name: "SQLITE_ERROR")
@@ -79,7 +80,7 @@ struct HranaError: Error, Equatable {
     private static let resultCodes: [Int32: Code] = [
         4: Code(name: "SQLITE_ABORT"), 6: Code(name: "SQLITE_LOCKED"), 8: Code(name: "SQLITE_READONLY"),
         11: Code(name: "SQLITE_CORRUPT"), 13: Code(name: "SQLITE_FULL"), 18: .tooBig,
-        19: Code(name: "SQLITE_CONSTRAINT"), 20: Code(name: "SQLITE_MISMATCH"), 23: Code(name: "SQLITE_AUTH"),
+        19: Code(name: "SQLITE_CONSTRAINT"), 20: Code(name: "SQLITE_MISMATCH"), 23: .notAllowed,
         25: .invalidArguments,
     ]
 }

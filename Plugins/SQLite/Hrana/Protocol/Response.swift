@@ -3,7 +3,7 @@
 struct Response {
     var status = 200
     var body: [UInt8] = []
-    /// The code of the first error, for metrics and traces.
+    /// The code of a denied statement, or else of the first error, for metrics, traces and the audit log.
     var error: HranaError.Code?
     /// The baton in the body.
     var baton: Baton?

@@ -243,7 +243,8 @@ struct ResponseWriter {
 
     /// Records an error for the metrics, and returns it, with a short message if the response is at its limit.
     private mutating func record(_ error: HranaError) -> HranaError {
-        firstError = firstError ?? error.code
+        // An earlier error must not hide a denial from the audit log.
+        if firstError == nil || error.code == .notAllowed { firstError = error.code }
         if reserveMemory() { return error }
         return HranaError(error.code, String(decoding: error.message.utf8.prefix(100), as: UTF8.self))
     }
