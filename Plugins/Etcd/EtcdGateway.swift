@@ -73,6 +73,7 @@ final class EtcdGateway: Gateway {
             return servers[servers.count - 1]
         }
         let connection = try server.value.accept(channel, as: client.role)
+        connection.audit = client.audit
         if options.hasCertificateUsers { connection.credentials = Credentials(commonName: client.commonName) }
         return connection
     }

@@ -157,7 +157,7 @@ extension EtcdServer {
         batches.propose(command, for: call) { [self] in reply($0, to: call) }
     }
 
-    private func reply(_ result: Result<KeyValueOutput, EtcdError>, to call: Call) {
+    func reply(_ result: Result<KeyValueOutput, EtcdError>, to call: Call) {
         guard !call.hasEnded else { return }
         switch result {
         case .failure(let error): call.fail(error)

@@ -106,9 +106,11 @@ extension EtcdServer {
     }
 
     private func transferLeadership(to target: NodeID, for call: Call) {
+        let record = call.beginOperation("transfer leadership to node \(target)")
         node.run {
             try await $0.transferLeadership(to: target)
         } then: { [self] result in
+            record(result.etcdError)
             guard case .failure(let error) = result else { return replyWithHeader(to: call) }
             switch error as? RaftError {
             case let error? where error.code == .notLeader:
@@ -125,9 +127,11 @@ extension EtcdServer {
         // The read waits for a compaction that another member has acknowledged.
         batches.read(linearizable: !node.hasLostLeader(at: loop.now), for: call) { [self] machine in
             call.expiry = nil
+            let record = call.beginOperation("defragment")
             node.run { [defragment = machine.defragmentation()] _ in
                 try await defragment()
             } then: { [self] result in
+                record(result.etcdError)
                 guard case .failure(let error) = result else { return replyWithHeader(to: call) }
                 call.fail(EtcdError(.failedPrecondition, "the defragmentation has failed: \(error)"))
             }

@@ -26,6 +26,8 @@ final class SnapshotStream: CallHandler {
         let hasLostLeader = server.node.hasLostLeader(at: server.loop.now)
         server.batches.read(linearizable: !hasLostLeader, for: call) { [self] machine in
             guard server.totals.snapshots.reserve(1) else { throw EtcdError.tooManyRequests }
+            // Logged at once, because a client that leaves early still has a part of the data.
+            call.beginOperation("start a snapshot of revision \(machine.revision)")(nil)
             header = server.node.header.at(machine.revision)
             makePiece { try BoltWriter(buckets: SnapshotExport.buckets(of: machine)) }
         }

@@ -17,6 +17,11 @@ final class Callers {
     /// Returns whether a caller was a user, or needed none, in the last state that was seen.
     func isKnownUser(_ caller: KeyValueCaller) -> Bool { known.admits(caller) }
 
+    /// Returns the name of a call's user in the last state that was seen, for the audit log.
+    ///
+    /// A denied command may lack it in the first second after another event loop has enabled authentication.
+    func userName(of call: Call) -> String? { (call.user ?? known.user(of: call.caller))?.name }
+
     func remember(_ access: KeyValueAccess) { if access.isEnabled || known.isEnabled { known = access } }
 
     /// Returns the reason why a call may not read a state; nil if it may.

@@ -1,6 +1,7 @@
 #if Etcd
 import FoundationEssentials
 import RaftKeyValue
+import RaftService
 import SwiftProtobuf
 
 extension EtcdServer {
@@ -9,10 +10,15 @@ extension EtcdServer {
     func authenticate(_ request: PBUser, for call: Call) {
         batches.read(linearizable: true, for: call) { [self] machine in
             guard machine.access.isEnabled else { throw EtcdError.authenticationOff }
-            let hash = (try? machine.access.user(request.name))?.passwordHash ?? []
+            let user = try? machine.access.user(request.name)
+            let hash = user?.passwordHash ?? []
             let decoy = try machine.access.user("root").passwordHash
             try options.passwords.check(request.password, against: hash, decoy: decoy, for: call) { [self] isRight in
-                guard isRight else { throw EtcdError.wrongPassword }
+                guard isRight else {
+                    call.connection.audit.recordFailedLogin(
+                        user: user?.name, reason: user == nil ? "the user is unknown" : "the password is wrong")
+                    throw EtcdError.wrongPassword
+                }
                 logIn(request.name, passwordHash: hash, for: call)
             }
         }
@@ -67,8 +73,16 @@ extension EtcdServer {
 
     func changeAccess(_ change: AccessChange, for call: Call) throws {
         // A name that is too long must not fail the batch that it would be a part of.
-        _ = try KeyValueCommand.access(change).encoded()
-        self.change(.access(change), for: call)
+        let command = KeyValueCommand.access(change)
+        _ = try command.encoded()
+        // The read finds the caller's name. It also rejects other callers than root, who could flood the audit log.
+        batches.read(linearizable: true, for: call) { [self] _ in
+            let record = call.beginOperation(command.auditSummary)
+            batches.propose(command, for: call) { [self] result in
+                record(result.etcdError)
+                reply(result, to: call)
+            }
+        }
     }
 
     func grantRole(_ request: PBGrantRole, for call: Call) throws {

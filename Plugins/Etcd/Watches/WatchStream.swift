@@ -108,6 +108,7 @@ final class WatchStream: CallHandler, WatchReceiver {
         watcher.allowsFragments = request.fragment
         var reply = reply(to: -1, at: revision)
         reply.created = true
+        if let refusal { call.recordIfDenied(refusal) }
         if let reason = refusal?.cancelReason ?? admit(watcher, id: request.watchID) {
             reply.canceled = true
             reply.cancelReason = reason
@@ -182,6 +183,7 @@ final class WatchStream: CallHandler, WatchReceiver {
     }
 
     func handleRefusal(_ error: EtcdError, of watcher: Watcher, at revision: Revision) {
+        call.recordIfDenied(error)
         cancel(watcher.id, at: revision, reason: error.cancelReason)
     }
 

@@ -330,6 +330,7 @@ final class Call {
         guard !hasEnded else { return }
         let error = EtcdError(error)
         failure = error
+        recordIfDenied(error)
         if outgoing.isEmpty { httpStatus = error.code.httpStatus }
         if let body = format.encode(failure: error) { send(encoded: body) }
         finish()

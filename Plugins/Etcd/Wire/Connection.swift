@@ -2,6 +2,7 @@
 import NIOCore
 import NIOHTTP1
 import RaftCore
+import RaftService
 
 /// A version of HTTP on one connection.
 protocol Transport: AnyObject {
@@ -29,6 +30,7 @@ final class Connection {
     /// The number of its calls in the queue of the ``PasswordHasher``.
     var waitingPasswords = 0
     var credentials = Credentials(commonName: nil)
+    var audit = AuditLog()
     /// Whether the client has connected while the gateway was closed. Probes are answered, and calls are rejected.
     var servesOnlyPages = false
     /// The error of all calls, if the daemon has rejected the client.

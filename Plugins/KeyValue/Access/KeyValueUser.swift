@@ -94,6 +94,11 @@ public struct KeyValueCaller: Hashable, Sendable {
 
     static func login(_ number: Int64) -> Self { Self(bytes: [Kind.login.rawValue] + number.sortable) }
 
+    /// The name of the user; nil unless the caller is known by its name. See ``KeyValueAccess/user(of:)``.
+    public var name: String? {
+        bytes.first == Kind.name.rawValue ? String(decoding: bytes.dropFirst(), as: UTF8.self) : nil
+    }
+
     /// Whether the caller has presented a token.
     public var hasToken: Bool { bytes.first == Kind.token.rawValue }
 }
