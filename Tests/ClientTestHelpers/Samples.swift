@@ -93,6 +93,7 @@ enum Samples {
         ("stream-close", ClientRequest(.closeStream(258))),
         ("backup-chunk", .backupChunk(of: backup.id, at: 262_144, count: 65_536)),
         ("entries", ClientRequest(.entries(from: 258))),
+        ("cancel", ClientRequest(.cancel(258))),
         ("open-session", .openSession),
         (
             "propose-in-session",

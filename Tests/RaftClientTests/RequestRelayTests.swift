@@ -14,11 +14,14 @@ struct RequestRelayTests {
 
     /// Relays one request to node 2, which listens at `address`.
     /// - Parameters:
-    ///   - earlier: A request that is relayed and answered some time before.
+    ///   - earlier: A request that is relayed and answered before.
+    ///   - pause: The time between the answer to `earlier` and the request.
+    ///   - cancelsAtOnce: Whether the client leaves before the request can be written.
     ///   - leader: The leader that the member knows afterwards.
     ///   - givesUp: Ends with true when the client leaves.
     private func relay(
-        _ request: ClientRequest, after earlier: ClientRequest? = nil,
+        _ request: ClientRequest, after earlier: ClientRequest? = nil, pause: TimeAmount = .milliseconds(101),
+        cancelsAtOnce: Bool = false,
         to address: RaftAddress, leader: @escaping @Sendable () -> NodeID? = { 2 },
         givesUp: (@Sendable () async -> Bool)? = nil
     ) async throws -> ClientResponse.Kind {
@@ -37,14 +40,16 @@ struct RequestRelayTests {
                     }
                 }, findLeader: { completion in completion(leader()) })
             let send = { () -> (() -> Void)? in
-                relay.send(request, to: LeaderHint(id: 2)) { response in
+                let cancel = relay.send(request, to: LeaderHint(id: 2)) { response in
                     relay.close()
                     answer.succeed(response)
                 }
+                if cancelsAtOnce { cancel() }
+                return cancel
             }
             guard let earlier else { return NIOLoopBound(send(), eventLoop: eventLoop) }
             relay.send(earlier, to: LeaderHint(id: 2)) { _ in
-                _ = eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(101)) { _ = send() }
+                _ = eventLoop.assumeIsolated().scheduleTask(in: pause) { _ = send() }
             }
             return NIOLoopBound(nil, eventLoop: eventLoop)
         }.get()
@@ -100,12 +105,23 @@ struct RequestRelayTests {
         #expect(node.requests == [.propose([1]), .members])
     }
 
-    @Test("When the client of a membership change leaves, the leader sees its connection end (W11)")
-    func changeGivenUp() async throws {
-        let node = try await FakeNode.start { _, _ in .silence }
+    @Test(
+        "When the client of a relayed request leaves, the leader is told (W11)",
+        arguments: [ClientRequest.change([.remove(7)]), .query([1])])
+    func cancelled(request: ClientRequest) async throws {
+        let node = try await FakeNode.start { _, before in before == 0 ? .silence : .hangUp }
+        _ = try await relay(request, to: node.address, givesUp: { await eventually { !node.requests.isEmpty } })
+        #expect(node.requests == [request, ClientRequest(.cancel(1))])
+    }
+
+    @Test("A command whose client leaves before it is sent never reaches the leader (W1, W11)", arguments: [0, 1])
+    func cancelledBeforeSending(earlier: Int) async throws {
+        let node = try await FakeNode.start { _, _ in .ok() }
+        // The first request waits for the connection, and a later one for the socket.
         let response = try await relay(
-            .change([.remove(7)]), to: node.address, givesUp: { await eventually { !node.requests.isEmpty } })
-        #expect(error(in: response)?.outcome == .unknown)
-        await node.lost()
+            .propose([2]), after: earlier == 0 ? nil : .propose([1]), pause: .zero, cancelsAtOnce: true,
+            to: node.address)
+        #expect(error(in: response)?.outcome == .rejected)
+        #expect(!node.requests.contains(.propose([2])))
     }
 }

@@ -35,9 +35,10 @@ final class Cluster: Sendable {
         leader = try HranaGateway(nodes[0], relay: Self.noRelay, limits: limits)
         let relay = GatewayRelay { [link, leader] bytes, role, _ throws(RaftError) in
             link.requests.add(1, ordering: .relaxed)
+            guard !Task.isCancelled else { throw RaftError(.cancelled, "not sent", outcome: .rejected) }
             let failure = link.failure.withLock { $0 }
             if let failure, failure.outcome == .rejected { throw failure }
-            // As between two processes, cancellation does not reach the leader.
+            // Between two processes, a cancellation may reach the leader too late.
             let reply = await Task { await leader.serveRelayed(bytes, role: role) }.value
             if let failure { throw failure }
             return reply

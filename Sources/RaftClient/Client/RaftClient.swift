@@ -217,8 +217,8 @@ public final class RaftClient: Sendable {
 }
 
 extension RaftError {
-    fileprivate static var cancelledBeforeSending: RaftError {
-        RaftError(.cancelled, "the call was cancelled before anything was sent")
+    package static var cancelledBeforeSending: RaftError {
+        RaftError(.cancelled, "the call was cancelled before anything was sent", outcome: .rejected)
     }
 }
 

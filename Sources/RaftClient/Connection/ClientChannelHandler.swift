@@ -42,6 +42,8 @@ final class ClientChannelHandler: ChannelInboundHandler {
     @exclusivity(unchecked) private var isFlushScheduled = false
     @exclusivity(unchecked) private var isReading = false
 
+    /// The cancelled calls in `queue`. They are removed together, because each removal visits the whole queue.
+    private var cancelled: Set<UInt64> = []
     private var peerMaximumLength = 0
     /// Why TLS failed, even if that was after the hellos.
     private var rejection: TransportError?
@@ -111,6 +113,25 @@ final class ClientChannelHandler: ChannelInboundHandler {
         return false
     }
 
+    func cancel(_ id: UInt64) {
+        guard calls[id] != nil else { return }
+        if id <= writtenThrough {
+            // No limit may drop this request. The number of calls bounds it.
+            let request = ClientRequest(.cancel(id))
+            enqueue(request, size: request.estimatedSize)
+        } else {
+            cancelled.insert(id)
+        }
+    }
+
+    private func rejectCancelled() {
+        let ids = exchange(&cancelled, with: [])
+        queue.removeAll { ids.contains($0.id) }
+        queuedBytes = queue.reduce(0) { $0 + $1.size }
+        for id in ids { calls.removeValue(forKey: id)?.completion(.failure(.cancelledBeforeSending)) }
+        endIfOutdated()
+    }
+
     /// Schedules one flush for all requests made in the same tick of the event loop.
     private func scheduleFlush() {
         // During a read, the flush follows at its end.
@@ -124,6 +145,10 @@ final class ClientChannelHandler: ChannelInboundHandler {
 
     private func flush() {
         guard case .open = phase, let context, !queue.isEmpty, context.channel.isWritable else { return }
+        guard cancelled.isEmpty else {
+            rejectCancelled()
+            return flush()
+        }
         writtenThrough = nextID - 1
         for (id, request, _) in queue { ClientFrameEncoder.append(request, id: id, to: &outbound) }
         queue.removeAll(keepingCapacity: true)

@@ -94,6 +94,9 @@ package final class ClientConnection {
     @discardableResult
     package func forget(_ call: UInt64) -> Bool { handler.forget(call) }
 
+    /// Cancels a call. If it was sent, the node is told, and its answer has the outcome. Otherwise it is rejected.
+    func cancel(_ call: UInt64) { handler.cancel(call) }
+
     /// Closes the connection after its last call.
     func retire() { handler.retire() }
 

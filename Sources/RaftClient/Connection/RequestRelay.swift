@@ -21,8 +21,8 @@ package final class RequestRelay {
         case backups
         /// Requests for gateways may wait for a lock, and their replies may be large.
         case gateways
-        /// One change of the membership. The leader gives it up when its connection closes.
-        case change(UInt64)
+        /// The calls of operators may last long, and must not compete with gateways for the leader's capacity.
+        case calls
     }
 
     private struct Key: Hashable {
@@ -30,11 +30,35 @@ package final class RequestRelay {
         var lane: Lane
     }
 
+    private final class Call {
+        let request: ClientRequest
+        let completion: ClientConnection.Completion
+        /// The number of the call on its connection; nil while it waits.
+        private var id: UInt64?
+        private var isCancelled = false
+
+        init(_ request: ClientRequest, completion: @escaping ClientConnection.Completion) {
+            self.request = request
+            self.completion = completion
+        }
+
+        func send(on link: Link) {
+            guard !isCancelled else { return completion(.failure(.cancelledBeforeSending)) }
+            id = link.connection?.call(request, completion: completion)
+        }
+
+        func cancel(on link: Link) {
+            guard !isCancelled else { return }
+            isCancelled = true
+            if let id { link.connection?.cancel(id) }
+        }
+    }
+
     private final class Link {
         /// Nil until the hellos are exchanged.
         var connection: ClientConnection?
         /// The requests that wait for a sign of life. The server for clients limits their size.
-        var waiting: [(request: ClientRequest, completion: ClientConnection.Completion)] = []
+        var waiting: [Call] = []
         /// The number of checks since the last answer at which the other node did not lead.
         var silentChecks = 0
         var lastAnswer = NIODeadline.distantPast
@@ -44,7 +68,6 @@ package final class RequestRelay {
 
     /// The time after an answer in which a node counts as alive.
     private static let freshness = TimeAmount.milliseconds(100)
-    private static let maximumChanges = 8
 
     private let eventLoop: any EventLoop
     private let checkInterval: TimeAmount
@@ -53,7 +76,6 @@ package final class RequestRelay {
     private var options = ClientConnectionOptions()
     /// All connections, also those that end after their last call.
     private var links: [(key: Key, link: Link)] = []
-    private var changes: UInt64 = 0
     private var isCheckPlanned = false
 
     /// - Parameter electionTimeout: The longest election timeout. A former leader has a few of them for its answers.
@@ -72,42 +94,34 @@ package final class RequestRelay {
     /// Sends a request to the leader, or a request for a chunk to the former leader that has offered the backup.
     /// - Parameter completion: Gets the leader's answer. Without one it gets an error, whose outcome is *rejected* only
     ///   if the leader has certainly not executed the request.
-    /// - Returns: For a change of the membership, a function that gives it up.
+    /// - Returns: A function that cancels the request, here or on the leader. `completion` still gets the outcome.
     @discardableResult
     package func send(
         _ request: ClientRequest, to leader: LeaderHint, completion: @escaping (ClientResponse.Kind) -> Void
-    ) -> (() -> Void)? {
-        guard let lane = lane(for: request) else {
-            let message =
-                "this node relays \(Self.maximumChanges) membership changes, which is the limit: retry later"
-            completion(.error(RaftError(.overloaded, message)))
-            return nil
-        }
-        let key = Key(node: leader.id, lane: lane)
+    ) -> () -> Void {
+        let key = Key(node: leader.id, lane: lane(for: request))
         let known = links.last { $0.key == key && $0.link.connection?.isOpen != false }?.link
         let link = known ?? Link()
-        let done: ClientConnection.Completion = { [self] result in
+        let call = Call(request) { [self] result in
             if case .success = result {
                 link.silentChecks = 0
                 link.lastAnswer = eventLoop.now
             }
-            if case .change = lane { end(link, "the change has completed") }
             completion(answer(to: request, result, of: leader))
         }
-        if let connection = link.connection, link.waiting.isEmpty, eventLoop.now < link.lastAnswer + Self.freshness {
-            connection.call(request, completion: done)
+        if link.connection != nil, link.waiting.isEmpty, eventLoop.now < link.lastAnswer + Self.freshness {
+            call.send(on: link)
         } else {
             // A client may come here because the leader hangs. Its request must then be rejected, and not be sent to
             // end as unknown. So the leader first has to answer another one.
-            link.waiting.append((request, done))
+            link.waiting.append(call)
             if link.waiting.count == 1 {
                 link.connection?.call(.call(GetMembers())) { [self] _ in sendWaiting(on: link) }
             }
         }
         if known == nil { connect(link, key) }
         planCheck()
-        guard case .change = lane else { return nil }
-        return { [self] in end(link, "the client has disconnected") }
+        return { call.cancel(on: link) }
     }
 
     /// Closes all connections, and fails their calls.
@@ -115,17 +129,13 @@ package final class RequestRelay {
         for (_, link) in links { end(link, "this node is shutting down") }
     }
 
-    /// Returns nil if too many changes wait.
-    private func lane(for request: ClientRequest) -> Lane? {
+    private func lane(for request: ClientRequest) -> Lane {
         switch request.kind {
-        case .query: return .queries
-        case .backupChunk, .entries: return .backups
-        case .gateway: return .gateways
-        case .call(let call) where call.policy.endsWithClient:
-            let waiting = links.count { if case .change = $0.key.lane { true } else { false } }
-            changes += 1
-            return waiting < Self.maximumChanges ? .change(changes) : nil
-        default: return .common
+        case .query: .queries
+        case .backupChunk, .entries: .backups
+        case .gateway: .gateways
+        case .call(let call) where call.policy.role == .operate: .calls
+        default: .common
         }
     }
 
@@ -188,13 +198,13 @@ package final class RequestRelay {
     private func sendWaiting(on link: Link) {
         let waiting = link.waiting
         link.waiting = []
-        for (request, completion) in waiting { link.connection?.call(request, completion: completion) }
+        for call in waiting { call.send(on: link) }
     }
 
     private func rejectWaiting(on link: Link, _ reason: String) {
         let waiting = link.waiting
         link.waiting = []
-        for (_, completion) in waiting { completion(.failure(RaftError(.unreachable, reason))) }
+        for call in waiting { call.completion(.failure(RaftError(.unreachable, reason))) }
     }
 
     /// Closes a connection, and fails its calls. Idempotent.

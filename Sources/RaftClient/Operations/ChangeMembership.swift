@@ -5,7 +5,7 @@ public import RaftMembership
 package struct ChangeMembership: OperatorCall {
     package typealias Reply = LoggedMembership
     package static let name = "change"
-    package static let policy = CallPolicy(role: .operate, target: .leader, isChange: true, endsWithClient: true)
+    package static let policy = CallPolicy(role: .operate, target: .leader, isChange: true)
 
     private let operations: [MembershipChange.Operation]
     /// The position of the configuration that the change is based on; nil for any.

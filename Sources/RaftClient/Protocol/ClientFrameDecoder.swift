@@ -139,6 +139,7 @@ package struct ClientFrameDecoder {
             request = .backupChunk(backup, offset: try reader.read(), count: try reader.read())
         case ClientProtocol.Kind.entries: request = .entries(from: LogIndex(try reader.readBounded()))
         case ClientProtocol.Kind.gateway: request = .gateway(try GatewayRequest(from: &reader))
+        case ClientProtocol.Kind.cancel: request = .cancel(try reader.read())
         case ClientProtocol.Kind.openSession: request = .openSession
         case ClientProtocol.Kind.proposeInSession:
             let call = try SessionCodec.call(&reader)

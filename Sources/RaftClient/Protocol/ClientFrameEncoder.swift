@@ -28,6 +28,7 @@ package enum ClientFrameEncoder {
             case .backupChunk: (ClientProtocol.Kind.backupChunk, [])
             case .entries: (ClientProtocol.Kind.entries, [])
             case .gateway(let request): (ClientProtocol.Kind.gateway, request.encode())
+            case .cancel: (ClientProtocol.Kind.cancel, [])
             case .openSession: (ClientProtocol.Kind.openSession, [])
             case .proposeInSession(let command, _): (ClientProtocol.Kind.proposeInSession, command)
             case .proposeWithKey(let command, let key):
@@ -56,6 +57,7 @@ package enum ClientFrameEncoder {
                 writer.write(offset)
                 writer.write(count)
             case .entries(let index): writer.write(index.rawValue)
+            case .cancel(let target): writer.write(target)
             case .proposeInSession(_, let call): writer.write(SessionCodec.encode(call))
             case .translate(_, let translation): writer.write(translation.rawValue)
             case .propose, .proposeWithKey, .call, .gateway, .openSession, .closeSession, .unsupported: break

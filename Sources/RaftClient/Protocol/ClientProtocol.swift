@@ -42,6 +42,7 @@ package enum ClientProtocol {
         package static let backupChunk: UInt8 = 0x21
         package static let entries: UInt8 = 0x22
         package static let gateway: UInt8 = 0x23
+        package static let cancel: UInt8 = 0x24
         package static let openSession: UInt8 = 0x30
         package static let proposeInSession: UInt8 = 0x31
         package static let closeSession: UInt8 = 0x32

@@ -11,6 +11,7 @@ extension ClientRequest {
         case .backupChunk: "backupChunk"
         case .entries: "entries"
         case .gateway: "gateway"
+        case .cancel: "cancel"
         case .openSession: "openSession"
         case .proposeInSession: "proposeInSession"
         case .proposeWithKey: "proposeWithKey"

@@ -13,6 +13,8 @@ package struct ClientRequest: Hashable, Sendable {
         case entries(from: LogIndex)
         /// A request for a gateway. Only members may send it. The response is an output.
         indirect case gateway(GatewayRequest)
+        /// Cancels the request with this number, which is still answered. The response is empty bytes.
+        case cancel(UInt64)
         case openSession
         case proposeInSession([UInt8], SessionCall)
         case closeSession(SessionID)
@@ -91,8 +93,8 @@ package struct ClientRequest: Hashable, Sendable {
         switch kind {
         case .call(let call): !call.policy.isChange
         case .query, .translate, .logTime, .openStream, .entries: true
-        // Only one connection has the stream.
-        case .nextStreamPart, .streamProgress, .closeStream: false
+        // Only one connection has the stream, or the request.
+        case .nextStreamPart, .streamProgress, .closeStream, .cancel: false
         // An unused session expires, and a command in a session or with a key is idempotent.
         case .openSession, .proposeInSession, .proposeWithKey, .closeSession: true
         case .propose, .gateway, .unsupported: false
@@ -106,6 +108,7 @@ package struct ClientRequest: Hashable, Sendable {
         switch kind {
         case .call(let call): call.policy.isChange
         case .query, .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .entries: false
+        case .cancel: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
         case .propose, .proposeInSession, .proposeWithKey, .backupChunk, .gateway, .unsupported: true
@@ -128,6 +131,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .gateway: true
         case .query(_, let consistency): consistency.wantsLeader
         case .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .unsupported: false
+        case .cancel: false
         }
     }
 
@@ -142,7 +146,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openSession, .closeSession, .logTime, .nextStreamPart, .streamProgress, .closeStream: return head + 16
         case .call(let call): return head + 2 + call.name.utf8.count + call.body.count
         case .gateway(let request): return head + 3 + request.gateway.utf8.count + request.body.count
-        case .backupChunk, .entries, .unsupported: return head + 32
+        case .backupChunk, .entries, .cancel, .unsupported: return head + 32
         }
     }
 }

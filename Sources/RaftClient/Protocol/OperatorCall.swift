@@ -53,19 +53,12 @@ package struct CallPolicy: Hashable, Sendable {
     /// retry it. It retries all other calls.
     package var isChange: Bool
     package var cost: Cost
-    /// Whether the leader must learn that the client has left. A member then relays the call over a connection of its
-    /// own.
-    package var endsWithClient: Bool
 
-    package init(
-        role: ClientRole, target: Target = .anyNode, isChange: Bool = false, cost: Cost = .low,
-        endsWithClient: Bool = false
-    ) {
+    package init(role: ClientRole, target: Target = .anyNode, isChange: Bool = false, cost: Cost = .low) {
         self.role = role
         self.target = target
         self.isChange = isChange
         self.cost = cost
-        self.endsWithClient = endsWithClient
     }
 }
 

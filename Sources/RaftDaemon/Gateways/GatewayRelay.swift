@@ -7,7 +7,8 @@ public import RaftMembership
 public protocol RelayingGateway: Gateway {
     /// Serves a relayed request, and returns the reply. It must not relay the request again (rule W11).
     ///
-    /// This node may no longer be the leader. The task is cancelled if the connection to the other member is lost.
+    /// This node may no longer be the leader. The task is cancelled with the one that has sent the request, and if the
+    /// other member is removed or its connection is lost. It must then submit no further command.
     /// - Parameters:
     ///   - request: The bytes that were passed to ``GatewayRelay/send(_:role:to:)``.
     ///   - role: The role of the client, which the other member has authenticated.
@@ -27,7 +28,8 @@ public struct GatewayRelay: Sendable {
 
     /// Sends a request at most once, and returns the reply of the leader's gateway.
     ///
-    /// It waits for as long as that node is the leader, and a few election timeouts longer. Cancellation has no effect.
+    /// It waits for as long as that node is the leader, and a few election timeouts longer. Cancelling the task
+    /// cancels that of the leader's gateway, whose reply is still returned. A request that is not sent yet is rejected.
     /// - Parameters:
     ///   - request: At most `RaftOptions.maximumCommandBytes` bytes, in a format of the gateway's choice.
     ///   - role: The role of the client.

@@ -1,4 +1,3 @@
-import NIOCore
 import RaftClient
 import RaftCore
 import RaftMembership
@@ -126,14 +125,11 @@ final class ClientCall: @unchecked Sendable {
         request.trace = trace ?? request.trace
         hub.tally.relayed()
         var isAnswered = false
-        let giveUp = relay.send(request, to: leader) { [self] response in
+        let cancel = relay.send(request, to: leader) { [self] response in
             isAnswered = true
             if case .bytes(let bytes) = response { answerIfCapacity(bytes) } else { answer(response) }
         }
-        if let giveUp, !isAnswered {
-            let bound = NIOLoopBound(giveUp, eventLoop: hub.eventLoop)
-            connection.cancellations[id] = { bound.value() }
-        }
+        if !isAnswered { connection.onCancel(of: self, cancel) }
         return true
     }
 

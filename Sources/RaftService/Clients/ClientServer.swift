@@ -89,28 +89,40 @@ package final class ClientServer: Sendable {
         eventLoop.execute { [hub] in hub.value.gateways[name] = handler }
     }
 
-    /// Sends a request to a gateway of the leader, and returns its reply (rule W11).
+    /// Sends a request to a gateway of the leader, and returns its reply. Cancellation follows the request (rule W11).
     package func relay(
         _ request: GatewayRequest, to leader: NodeID, trace: TraceContext?
     ) async throws(RaftError) -> [UInt8] {
-        let response = await withCheckedContinuation {
-            (continuation: CheckedContinuation<ClientResponse.Kind, Never>) in
-            @Sendable func reject(_ code: RaftError.Code, _ message: String) {
-                continuation.resume(returning: .error(RaftError(code, message, outcome: .rejected)))
-            }
-            // The lock orders this before the drain, after which the event loop may terminate.
-            stopping.withLock { [hub] stopping in
-                guard stopping == nil else { return reject(.stopped, "this node is shutting down: ask another node") }
-                eventLoop.execute {
-                    guard let relay = hub.value.relay else {
-                        return reject(.notSupported, "this transport cannot relay requests: connect to node \(leader)")
+        let request = ClientRequest(.gateway(request), trace: trace)
+        let cancel = NIOLoopBoundBox.makeEmptyBox(valueType: (() -> Void).self, eventLoop: eventLoop)
+        let response: ClientResponse.Kind = await withTaskCancellationHandler {
+            await withCheckedContinuation { (continuation: CheckedContinuation<ClientResponse.Kind, Never>) in
+                @Sendable func reject(_ code: RaftError.Code, _ message: String) {
+                    continuation.resume(returning: .error(RaftError(code, message, outcome: .rejected)))
+                }
+                // The lock orders this before the cancellation, and both before the drain, after which the event loop
+                // may terminate.
+                stopping.withLock { [hub] stopping in
+                    guard stopping == nil else {
+                        return reject(.stopped, "this node is shutting down: ask another node")
                     }
-                    hub.value.tally.relayed()
-                    relay.send(ClientRequest(.gateway(request), trace: trace), to: LeaderHint(id: leader)) {
-                        continuation.resume(returning: $0)
+                    guard !Task.isCancelled else {
+                        return continuation.resume(returning: .error(.cancelledBeforeSending))
+                    }
+                    eventLoop.execute {
+                        guard let relay = hub.value.relay else {
+                            let message = "this transport cannot relay requests: connect to node \(leader)"
+                            return reject(.notSupported, message)
+                        }
+                        hub.value.tally.relayed()
+                        cancel.value = relay.send(request, to: LeaderHint(id: leader)) {
+                            continuation.resume(returning: $0)
+                        }
                     }
                 }
             }
+        } onCancel: {
+            stopping.withLock { if $0 == nil { eventLoop.execute { cancel.value?() } } }
         }
         switch response {
         case .output(let reply, _): return reply

@@ -11,8 +11,10 @@ extension ServerConnection {
     func handle(_ request: ClientRequest, _ id: UInt64, bytes: Int) {
         let call = ClientCall(request, id: id, bytes: bytes, on: self)
         hub.countRequest(call.bytes, isRead: call.isRead)
-        let hasCapacity = hub.hasCapacityForRequests(isRead: call.isRead, isBusy: inFlight >= 64)
+        let hasCapacity = !isFull && hub.hasCapacityForRequests(isRead: call.isRead, isBusy: inFlight >= 64)
         inFlight += call.slots
+        // A cancellation frees capacity and shortens a drain, so neither rejects it.
+        if case .cancel = request.kind { return serve(request, call) }
         if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another node")) }
         // Without TLS, a client that can connect may do everything.
         if let owner, owner.role < call.role {
@@ -116,7 +118,7 @@ extension ServerConnection {
             // they disconnect.
             let isLinearizable = guarantee == .linearizable || guarantee == .lease
             let own = allowsRelay && isLinearizable ? .follower : guarantee
-            hub.service.query(call.query(query), own, trace: call.trace)
+            hub.service.query(isFromMember ? relayedQuery(query, for: call) : call.query(query), own, trace: call.trace)
         case .logTime(let consistency):
             guard let guarantee = consistency.guarantee else {
                 return call.answer(unsupported("consistency \(consistency.rawValue) of the log's time"))
@@ -145,7 +147,11 @@ extension ServerConnection {
             guard let cancel = hub.calls.start(encoded, for: call) else {
                 return call.answer(unsupported("the call '\(encoded.name.prefix(64))'"))
             }
-            cancellations[call.id] = cancel
+            if isFromMember, call.role == .operate { relaysLongRequests = true }
+            onCancel(of: call, cancel)
+        case .cancel(let id):
+            cancelRequest(id)
+            call.answer(.bytes([]))
         case .backupChunk(let backup, let offset, let count):
             if backup.node != hub.service.node, call.relay(to: LeaderHint(id: backup.node)) { return }
             readChunk(of: backup, at: offset, count: Int(count), for: call)
@@ -154,6 +160,16 @@ extension ServerConnection {
         case .translate(let bytes, let translation): hub.service.translate(call.query(bytes), translation)
         case .unsupported(let kind): call.answer(unsupported("requests of kind \(kind)"))
         }
+    }
+
+    /// Returns a query with a signal of its own, because a member's connection outlives the clients that share it.
+    private func relayedQuery(_ bytes: [UInt8], for call: ClientCall) -> ClientQuery {
+        let cancellation = QueryCancellation()
+        onCancel(of: call) { cancellation.cancel() }
+        var query = call.query(bytes)
+        query.cancellation = cancellation
+        query.capacity = { [unread] in cancellation.isCancelled ? .none : unread.capacity }
+        return query
     }
 
     private func passToGateway(_ request: GatewayRequest, for call: ClientCall) {
@@ -169,7 +185,8 @@ extension ServerConnection {
                 call.answer(.output(await serve(request.body, request.role), .zero))
             }
         }
-        cancellations[call.id] = { task.cancel() }
+        relaysLongRequests = true
+        onCancel(of: call) { task.cancel() }
     }
 
     private func readChunk(of backup: BackupID, at offset: UInt64, count: Int, for call: ClientCall) {
@@ -228,7 +245,7 @@ extension ClientRequest.Kind {
     var role: ClientRole {
         switch self {
         // All nodes reject unsupported requests.
-        case .query, .translate, .unsupported: .read
+        case .query, .translate, .cancel, .unsupported: .read
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
         case .propose, .openSession, .proposeInSession, .proposeWithKey, .closeSession: .write
         case .call, .backupChunk, .entries, .gateway: .operate

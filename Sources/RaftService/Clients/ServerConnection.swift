@@ -68,8 +68,11 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private var queriesToRelay: Deque<(id: UInt64, start: () -> Void)> = []
     /// Whether requests that need the leader are relayed to it.
     @exclusivity(unchecked) private(set) var allowsRelay = false
-    /// The functions that cancel the unanswered calls of operators, by request.
-    @exclusivity(unchecked) var cancellations: [UInt64: @Sendable () -> Void] = [:]
+    /// The unanswered requests that can be cancelled, by their numbers.
+    @exclusivity(unchecked) private var cancellations: [UInt64: (call: ClientCall, cancel: () -> Void)] = [:]
+    /// Whether a member relays requests here that may run for any time. Their cancellations must not wait behind
+    /// backpressure, so the connection is read even while it is full, and rejects further requests (rule W11).
+    @exclusivity(unchecked) var relaysLongRequests = false
     /// Nil until the client asks for a stream.
     @exclusivity(unchecked) private(set) var streams: ConnectionStreams?
 
@@ -82,6 +85,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     let hasReadEntries = Atomic(false)
     let unread: UnreadAnswers
     private var deadline: Scheduled<Void>?
+    private var memberCheck: Scheduled<Void>?
     private var retirement = Retirement.notBegun
     private var retirementTimer: Scheduled<Void>?
     /// The greatest frame length that this client accepts.
@@ -153,10 +157,13 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         case .handshake, .leaving, .ended: false
         case .answering: true
         case .open:
-            retirement == .notReading || isWaitingForTimeSlice || hasWaitingCommand
-                || inFlight >= hub.limits.maximumInFlight || outbound.readableBytes > hub.limits.pausingUnsentBytes
+            isFull && !relaysLongRequests || isWaitingForTimeSlice || hasWaitingCommand
+                || outbound.readableBytes > hub.limits.pausingUnsentBytes
         }
     }
+
+    /// Whether the connection takes no further request.
+    var isFull: Bool { retirement == .notReading || inFlight >= hub.limits.maximumInFlight }
 
     /// Whether the client can get answers.
     var isOpen: Bool { phase == .open }
@@ -179,8 +186,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         if !waits { markDirty() }
     }
 
-    /// Calls `start` when this connection has few relayed queries. The leader cannot drop those of a client that has
-    /// left, and does not know which client to schedule next.
+    /// Calls `start` when this connection has few relayed queries. The leader does not know which client to schedule
+    /// next.
     func relayQuery(_ id: UInt64, _ start: @escaping () -> Void) {
         guard isOpen else { return start() }
         guard relayedQueries.count < hub.limits.maximumRelayedQueries else { return queriesToRelay.append((id, start)) }
@@ -268,6 +275,33 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         markDirty()
     }
 
+    // MARK: Cancellation
+
+    /// Has `cancel` called if the client cancels an unanswered call, disconnects, or loses its rights (rule N3).
+    func onCancel(of call: ClientCall, _ cancel: @escaping () -> Void) {
+        let former = cancellations.updateValue((call, cancel), forKey: call.id)
+        // Otherwise a client could make a request outlive its connection, by using its number again.
+        if let former, former.call !== call { former.cancel() }
+        scheduleMemberCheck()
+    }
+
+    func cancelRequest(_ id: UInt64) { cancellations.removeValue(forKey: id)?.cancel() }
+
+    private func cancelRequests() {
+        for request in exchange(&cancellations, with: [:]).values { request.cancel() }
+    }
+
+    /// Cancels the requests of a member soon after its removal, even if it sends no further one.
+    ///
+    /// The connection stays open, because it may wait for the answer to that very removal.
+    private func scheduleMemberCheck() {
+        guard memberCheck == nil, !cancellations.isEmpty, let owner, owner.member != nil else { return }
+        memberCheck = hub.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [self] in
+            memberCheck = nil
+            if hub.rejection(owner) == nil { scheduleMemberCheck() } else { cancelRequests() }
+        }
+    }
+
     // MARK: Answers
 
     /// Sends the answer to a call.
@@ -275,7 +309,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         inFlight -= call.slots
         hub.countRequest(-call.bytes, isRead: call.isRead)
         if let time = call.slowTime { hub.slowCommands.end(time) }
-        if !cancellations.isEmpty { cancellations[call.id] = nil }
+        if !cancellations.isEmpty, cancellations[call.id]?.call === call { cancellations[call.id] = nil }
         if !relayedQueries.isEmpty { relayedQueries.removeAll { $0 == call.id } }
         var response = response
         if case .output(let bytes, _) = response.kind, bytes.count > 1024, !hub.unread.hasCapacityForOutputs {
@@ -435,7 +469,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         deadline?.cancel()
         phase = .leaving
         dropWaitingAnswers()
-        unread.close()
+        stopWork()
         hub.leaves(self)
         hub.unfinished.remove(self)
         decoder = ClientFrameDecoder()
@@ -467,16 +501,21 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         dropWaitingAnswers()
         unread.remove(answerBytes)
         answerBytes = 0
-        for cancel in cancellations.values { cancel() }
-        cancellations = [:]
-        unread.close()
-        if hasWaitingCommand { hub.slowCommands.drop(of: self) }
+        stopWork()
         // These calls now fail without being relayed.
         while let query = queriesToRelay.popFirst() { query.start() }
         streams?.end()
         if streams != nil, !hub.scheduler.begin() { waitForTimeSlice() } else { closeStreams(atMost: .max) }
         hub.leaves(self)
         hub.tally.disconnected()
+    }
+
+    /// Cancels all that the client has asked for, except the commands that are submitted (rule W1).
+    private func stopWork() {
+        memberCheck.take()?.cancel()
+        cancelRequests()
+        unread.close()
+        if hasWaitingCommand { hub.slowCommands.drop(of: self) }
     }
 
     private func dropWaitingAnswers() {

@@ -11,7 +11,7 @@ package final class ClientCounters: Sendable {
     /// The names of the requests that have frames of their own, by number.
     private static let frames = [
         "propose", "query", "backup_chunk", "session_open", "session_propose", "session_close", "translate", "log_time",
-        "stream_open", "stream_next", "stream_progress", "stream_close", "entries", "gateway", "unsupported",
+        "stream_open", "stream_next", "stream_progress", "stream_close", "entries", "gateway", "cancel", "unsupported",
     ]
     /// The number of names that have counters. It is fixed, so that counting needs no lock.
     private static let capacity = 128
@@ -90,8 +90,9 @@ package final class ClientCounters: Sendable {
         case .closeStream: 11
         case .entries: 12
         case .gateway: 13
+        case .cancel: 14
         // A call that the node knows has its own number.
-        case .call, .unsupported: 14
+        case .call, .unsupported: 15
         }
     }
 

@@ -40,6 +40,8 @@ package struct OperatorCalls: Sendable {
                 let arguments = String(decoding: WireJSON.encode(call), as: UTF8.self)
                 request.recordOutcome(of: "\(Call.name) \(arguments)", in: audit)
             }
+            // The call may have waited for the thread.
+            guard !Task.isCancelled else { throw RaftError.disconnected }
             let reply: Call.Reply
             do { reply = try await answer(call) } catch {
                 throw error as? RaftError ?? RaftError(.refused, "\(error)", outcome: .unknown)

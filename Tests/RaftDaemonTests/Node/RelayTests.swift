@@ -214,6 +214,21 @@ struct RelayTests {
         await cluster.shutdown()
     }
 
+    @Test("Cancellation follows a gateway's request to the leader, whose reply still arrives (W11)")
+    func cancelledGatewayRequest() async throws {
+        let echo = Echo()
+        let cluster = try await Cluster(gateway: (echo.module, [1, 2]))
+        let request = Task { try await echo.send([]) }
+        for await _ in echo.held.stream { request.cancel() }
+        #expect(try await request.value == Array("write".utf8))
+        let early = Task {
+            withUnsafeCurrentTask { $0?.cancel() }
+            return try await echo.send([7])
+        }
+        #expect(await #expect(throws: RaftError.self) { try await early.value }?.outcome == .rejected)
+        await cluster.shutdown()
+    }
+
     #if TLS
     @Test("With TLS, a member relays only what the role of the client allows (N3, W11)")
     func roles() async throws {

@@ -23,7 +23,7 @@ struct ClientFrameSource: FrameSource {
     private func kind(using random: inout SeededRandom) throws -> ClientRequest.Kind {
         let session = SessionID(index: LogIndex(.random(in: 1...1000, using: &random)), nonce: 1)
         let consistency = ReadConsistency(rawValue: .random(in: 1...5, using: &random))
-        switch Int.random(in: 0...26, using: &random) {
+        switch Int.random(in: 0...27, using: &random) {
         case 0, 1, 2, 6, 7, 8, 10, 11: return .call(call(using: &random))
         case 22:
             let key = String(repeating: "k", count: .random(in: 1...255, using: &random))
@@ -38,6 +38,7 @@ struct ClientFrameSource: FrameSource {
             return .backupChunk(backup, offset: 0, count: .max)
         case 23: return .entries(from: LogIndex(.random(in: 0...2000, using: &random)))
         case 24: return .gateway(GatewayRequest(gateway: "etcd", role: .operate, body: [1]))
+        case 25: return .cancel(.random(in: 0...20, using: &random))
         case 12: return .unsupported(0x3E)
         case 13: return .query(try KeyValueQuery.get(key: key(using: &random)).encoded(), consistency)
         case 14: return .query(try KeyValueQuery.range(RangeRequest(.all)).encoded(), consistency)

@@ -133,9 +133,9 @@ struct Stream {
         do { return try await connection.describe(sql) } catch { throw HranaError(error) }
     }
 
-    /// Stops a request whose client has gone. Above all, its `COMMIT` must not follow a cancelled statement.
+    /// Stops a request without a client or rights. Above all, its `COMMIT` must not follow a cancelled statement.
     private func checkCancellation() throws(HranaError) {
-        if Task.isCancelled { throw HranaError(.interrupted, "the client has closed its connection") }
+        if Task.isCancelled { throw HranaError(.interrupted, "the request was cancelled") }
     }
 
     // MARK: Batches

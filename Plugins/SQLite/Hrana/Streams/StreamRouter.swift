@@ -86,6 +86,11 @@ final class StreamRouter: Sendable {
                     }
                     let error = HranaError(.tooBig, "the request is too large to relay: \(error)")
                     return await fail(request, with: error, memory: memory)
+                } catch  where error.code == .cancelled {
+                    if let baton = request.baton {
+                        await closeStream(of: baton, on: id)
+                    }
+                    return await fail(request, with: HranaError(.interrupted, error.message), memory: memory)
                 } catch {
                     reason = error.message
                 }
