@@ -1,5 +1,6 @@
 #if SQLite
 import RaftCore
+import RaftSQLite
 import Synchronization
 import TestHelpers
 import Testing
@@ -201,6 +202,17 @@ struct StreamTests {
                 _ = await (isRelayed ? cluster.follower : cluster.leader).post([insert], baton: baton)
             }.value
             #expect(cluster.leader.router.heldStreams == 0)
+            #expect(await cluster.count() == "0")
+        }
+    }
+
+    @Test("A cancelled task submits no write, also after the last check of its stream (N3)")
+    func cancelledWrite() async throws {
+        try await Cluster.run { cluster in
+            await Task {
+                withUnsafeCurrentTask { $0?.cancel() }
+                _ = try? await ReplicatedConnection(to: cluster.nodes[0]).execute("INSERT INTO t (b) VALUES (1)")
+            }.value
             #expect(await cluster.count() == "0")
         }
     }

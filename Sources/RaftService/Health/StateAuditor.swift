@@ -203,6 +203,8 @@ extension Raft {
                 if status.isMembershipCommitted { return }
                 proposed?.isAppended = true
             } else {
+                // An operator's call submits no further step after its client has left (rule N3).
+                guard !Task.isCancelled else { break }
                 var audit = current
                 change(&audit, status)
                 proposed = (audit, false)

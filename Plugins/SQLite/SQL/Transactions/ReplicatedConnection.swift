@@ -15,7 +15,8 @@ public import RaftCore
 /// One at a time can write, and only on the leader. After a conflict or an abort, every statement fails until
 /// `ROLLBACK` or `COMMIT`, so that the rest of the transaction cannot commit alone.
 ///
-/// Use a connection from one task at a time. Cancelling that task during a statement aborts the transaction.
+/// Use a connection from one task at a time. Cancelling that task during a statement aborts the transaction, and a
+/// cancelled task submits no write.
 public actor ReplicatedConnection {
     /// The state of a connection between transactions. A new connection on any member can continue with it.
     public struct State: Hashable, Sendable {
@@ -330,6 +331,8 @@ public actor ReplicatedConnection {
         // On small disks, admission accepts only a few commands at a time (rule D15). Retry for about two seconds.
         var backoff = Duration.milliseconds(1)
         while true {
+            // A trial, or the read that has found the statement to be a write, may have taken long.
+            guard !Task.isCancelled else { throw Draft.cancelled }
             do { return try await node.propose(command) } catch {
                 guard error.code == .overloaded, error.outcome == .rejected, backoff < .seconds(2),
                     (try? await Task.sleep(for: backoff)) != nil
