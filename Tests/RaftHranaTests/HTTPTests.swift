@@ -274,6 +274,51 @@ struct HTTPTests {
         #expect(error?.description.contains("secret") == false)
     }
 
+    /// The state of a request when its token is revoked.
+    enum Progress: CaseIterable { case running, queued, arriving }
+
+    @Test(
+        "A request whose token loses its role writes nothing further, and other requests continue (N3)",
+        arguments: Progress.allCases, ["", "read \(abc)"])
+    func revokedToken(progress: Progress, replacement: String) async throws {
+        try await Cluster.run { cluster in
+            let file = URL(filePath: cluster.directory.path + "/tokens")
+            try Data("write \(Self.abc)\nwrite \(Self.def)".utf8).write(to: file)
+            var limits = Limits()
+            limits.exemptBytes = 0
+            let gateway = try HranaGateway(
+                cluster.nodes[0], relay: Cluster.noRelay, tokensPath: file.path, limits: limits)
+            let socket = cluster.directory.path + "/hrana.sock"
+            let server = try GatewayServer(gateway, listeningOn: "unix:" + socket)
+            try await server.listen()
+            let running = Task { try await server.run() }
+            #expect(await eventually { gateway.router.isLeading })
+
+            // Each request waits for the write lock.
+            let holder = await gateway.post([execute("BEGIN IMMEDIATE")]).baton
+            let body = pipeline([execute("BEGIN IMMEDIATE"), insert, execute("COMMIT")])
+            let revoked = post(body, Self.last + "authorization: Bearer abc\r\n")
+            let (text, bytes) =
+                switch progress {
+                case .running: (revoked, body.utf8.count)
+                case .queued: (post(body, "authorization: Bearer def\r\n") + revoked, 2 * body.utf8.count)
+                case .arriving: (String(revoked.dropLast()), body.utf8.count - 1)
+                }
+            let client = try await Client(of: socket, sending: text)
+            let other = try await Client(of: socket, sending: post(body, Self.last + "authorization: Bearer def\r\n"))
+            #expect(await eventually { gateway.buffers.used >= bytes + body.utf8.count })
+
+            try Data("\(replacement)\nwrite \(Self.def)".utf8).write(to: file)
+            try server.reloadCredentials()
+            #expect(try await client.statuses() == [])
+            _ = await gateway.post([closeStream], baton: holder)
+            #expect(try await other.statuses() == [200])
+            #expect(await cluster.count() == "1")
+            running.cancel()
+            try await running.value
+        }
+    }
+
     @Test("A token gives its role to a client that has none, and a reload replaces the tokens")
     func tokens() async throws {
         let directory = try TemporaryDirectory()

@@ -32,7 +32,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     private enum Phase {
         case idle
-        case running(Task<Void, Never>)
+        case running(Task<Void, Never>, Exchange)
         case sending
     }
 
@@ -90,7 +90,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         timer = nil
         incoming = nil
         queue = []
-        if case .running(let task) = phase { task.cancel() }
+        if case .running(let task, _) = phase { task.cancel() }
     }
 
     /// Closes a connection that is past its deadline. One periodic timer costs less than one for each request.
@@ -191,9 +191,22 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is CredentialsReloadedEvent, hasRevokedRequest { return abort(context) }
         guard event is ChannelShouldQuiesceEvent else { return context.fireUserInboundEventTriggered(event) }
         isQuiescing = true
         if case .idle = phase, incoming == nil { abort(context) }
+    }
+
+    /// Whether a request that runs, waits or is still arriving has lost the role that its token gave it (rule N3).
+    private var hasRevokedRequest: Bool {
+        var unfinished = queue
+        if let incoming { unfinished.append(incoming) }
+        if case .running(_, let exchange) = phase { unfinished.append(exchange) }
+        return unfinished.contains { exchange in
+            guard case .run(_, let granted) = exchange.action else { return false }
+            let current = try? gateway.authenticate(exchange.head.headers, connectionRole: role)
+            return current.map { $0 < granted } ?? true
+        }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -209,7 +222,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private func abort(_ context: ChannelHandlerContext) {
         hasLastRequest = true
         queue = []
-        if case .running(let task) = phase { task.cancel() }
+        if case .running(let task, _) = phase { task.cancel() }
         context.close(promise: nil)
     }
 
@@ -232,7 +245,7 @@ final class HTTPConnection: ChannelDuplexHandler {
                 if loop.inEventLoop { return connection.value.send(response, to: exchange, ending: call) }
                 loop.execute { connection.value.send(response, to: exchange, ending: call) }
             }
-            phase = .running(task)
+            phase = .running(task, exchange)
             deadline = .distantFuture
         }
         if hasPostponedRead { read(context: context) }

@@ -88,8 +88,18 @@ public protocol AuthenticatingGateway: Gateway {
     func configureWithoutRole(_ channel: any Channel, meter: GatewayMeter, audit: AuditLog) throws
 
     /// Reloads the credentials. The daemon calls it at each reload, on a thread that may block.
+    ///
+    /// Afterwards each connection gets a ``CredentialsReloadedEvent``.
     /// - Throws: A one-line error, which the daemon logs. The old credentials must stay in use then.
     func reloadCredentials() throws
+}
+
+/// The user event that tells a connection that its ``AuthenticatingGateway`` has reloaded the credentials.
+///
+/// Authenticate its unfinished requests again. One that has lost its role must submit no further command (rule N3).
+public struct CredentialsReloadedEvent: Sendable {
+    /// Creates the event, for tests of a gateway.
+    public init() {}
 }
 
 /// The client of one connection to a gateway.

@@ -150,8 +150,12 @@ public final class GatewayServer: Service {
         for channel in listener.channels { channel.pipeline.fireUserInboundEventTriggered(event) }
     }
 
-    /// Has a gateway with credentials of its own read them again.
-    func reloadCredentials() throws { try (gateway as? any AuthenticatingGateway)?.reloadCredentials() }
+    /// Has a gateway with credentials of its own read them again, and tells its connections.
+    func reloadCredentials() throws {
+        guard let gateway = gateway as? any AuthenticatingGateway else { return }
+        try gateway.reloadCredentials()
+        for channel in listener.channels { channel.pipeline.fireUserInboundEventTriggered(CredentialsReloadedEvent()) }
+    }
 
     /// Serves clients, and runs the gateway's work in the background.
     /// - Throws: `TransportError` if it cannot listen, or the error of ``Gateway/run()``.
