@@ -150,6 +150,39 @@ struct EtcdUserTests {
         }
     }
 
+    @Test("A snapshot that is being sent fails when its user loses the role root (N3)")
+    func revokedSnapshot() throws {
+        try EmbeddedGateway.run { gateway, client in
+            for key in ["b", "c"] { try client.put(key, String(repeating: "x", count: 600_000)) }
+            try gateway.addUsers()
+            try gateway.apply([.access(.grantRole("root", user: "both"))])
+            let stream = try client.open("Maintenance/Snapshot", PBEmpty(), headers: ["token": "both"])
+            #expect(stream.failure == nil)
+            try gateway.apply([.access(.revokeRole("root", user: "both"))])
+            gateway.work()
+            #expect(stream.failure == .permissionDenied)
+        }
+    }
+
+    @Test("A call whose connection is closed submits no further command (N3)", arguments: [false, true])
+    func closedConnection(isRenewal: Bool) throws {
+        try EmbeddedGateway.run { gateway, client in
+            try client.grant(7)
+            let connection = try #require(client.connection)
+            let call = connection.open(99, RequestHead(verb: "POST", path: "/v3/kv/put"))
+            let index = gateway.cluster.status().lastIndex
+            connection.closed()
+            // As the second command of a call does, or one that has waited for a read.
+            if isRenewal {
+                gateway.server.batches.renew([7], for: call) { _ in }
+            } else {
+                gateway.server.batches.propose(put, for: call) { _ in }
+            }
+            gateway.settle()
+            #expect(gateway.cluster.status().lastIndex == index)
+        }
+    }
+
     @Test("A watch and a waiting read without a user end when authentication is turned on")
     func enabling() throws {
         try EmbeddedGateway.run { gateway, client in

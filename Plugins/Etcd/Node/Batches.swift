@@ -22,6 +22,9 @@ final class Batches {
         /// The share of the ``CommandWindow`` that it has.
         var weight = 0
         let done: (Result<Value, EtcdError>) -> Void
+
+        /// Whether its call has failed, or its client has left.
+        var isAbandoned: Bool { call?.hasEnded == true }
     }
 
     typealias Renewal = (timesToLive: ArraySlice<Duration?>, revision: Revision)
@@ -196,6 +199,15 @@ final class Batches {
     }
 
     private func submit(_ commands: [KeyValueCommand], _ requests: [Request<KeyValueOutput>]) {
+        // Each command passes here, also a retry and the second one of a call. The daemon closes the connection of a
+        // client that loses its certificate or its role, so this also enforces those rights (rule N3).
+        if requests.contains(where: { $0.isAbandoned }) {
+            let open = requests.indices.filter { !requests[$0].isAbandoned }
+            let abandoned = requests.filter(\.isAbandoned)
+            if !open.isEmpty { submit(open.map { commands[$0] }, open.map { requests[$0] }) }
+            for request in abandoned { complete(request, .failure(.stopped)) }
+            return
+        }
         if let parts = partsByTrace(requests) {
             for part in parts { submit(Array(commands[part]), Array(requests[part])) }
             return
@@ -289,7 +301,7 @@ final class Batches {
     private func isReady(_ read: Request<KeyValueMachine>) -> Bool { read.call?.connection.hasCapacity != false }
 
     private func isOver(_ read: Request<KeyValueMachine>) -> Bool {
-        read.call?.hasEnded == true || node.loop.now >= read.deadline
+        read.isAbandoned || node.loop.now >= read.deadline
     }
 
     private func planConfirmedReads() {
@@ -319,7 +331,8 @@ final class Batches {
     }
 
     private func join(_ renewals: [(leases: [LeaseID], request: Request<Renewal>)], of caller: KeyValueCaller) {
-        var rest = renewals[...]
+        var rest = renewals.filter { !$0.request.isAbandoned }[...]
+        for (_, request) in renewals where request.isAbandoned { complete(request, .failure(.stopped)) }
         while !rest.isEmpty {
             var count = 0
             let group = rest.prefix {
@@ -377,7 +390,7 @@ final class Batches {
     ) {
         guard node.loop.now + Self.pause < request.deadline else { return complete(request, .failure(error)) }
         repeats.append { [self] in
-            if request.call?.hasEnded == true { complete(request, .failure(error)) } else { again() }
+            if request.isAbandoned { complete(request, .failure(error)) } else { again() }
         }
         guard repeats.count == 1 else { return }
         node.loop.assumeIsolated().scheduleTask(in: Self.pause) { [self] in repeatNow() }

@@ -58,6 +58,7 @@ final class SnapshotStream: CallHandler {
         while call.hasCapacity, let (piece, writer, _) = waiting {
             guard !piece.isEmpty else {
                 waiting = nil
+                checkRight()
                 return makePiece { writer }
             }
             let rest = piece.dropFirst(Self.partBytes)
@@ -68,6 +69,17 @@ final class SnapshotStream: CallHandler {
             part.blob = Data(piece.prefix(Self.partBytes))
             part.remainingBytes = UInt64(writer.remainingBytes + rest.count)
             call.send(part)
+        }
+    }
+
+    /// Fails the call if its user has lost the right to it since the start (rule N3).
+    private func checkRight() {
+        // A node that cannot read its state any more still completes the backup.
+        server.node.copyState(linearizable: false) { [self] result in
+            guard case .success(let machine) = result,
+                let rejection = server.batches.callers.rejection(of: call, needing: call.right, in: machine)
+            else { return }
+            call.fail(rejection)
         }
     }
 
