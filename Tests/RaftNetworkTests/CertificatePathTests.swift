@@ -1,5 +1,6 @@
 #if TLS
 import NIOCore
+import NIOEmbedded
 import NIOPosix
 import RaftCore
 import RaftMembership
@@ -278,6 +279,28 @@ struct CertificatePathTests {
     }
 
     // MARK: Expiry
+
+    @Test("A connection closes at the expiry of the other end's certificate, and not at the next periodic check (N3)")
+    func promptExpiry() throws {
+        try test.issue("member-2", uri: "raft://demo/members/2", until: "20900101", signer: "root")
+        clock.set(Self.year2090)
+        let loop = EmbeddedEventLoop()
+        let (server, client) = (EmbeddedChannel(loop: loop), EmbeddedChannel(loop: loop))
+        try TLSListener(try start(), admit: { _ in nil }, rejected: { _, _ in }).secure(server)
+        try Certificates(files(2)).secureClient(client)
+        for channel in [server, client] { channel.connect(to: try .init(unixDomainSocketPath: "x"), promise: nil) }
+        for _ in 0..<10 {
+            while let bytes = try client.readOutbound(as: ByteBuffer.self) { try server.writeInbound(bytes) }
+            while let bytes = try server.readOutbound(as: ByteBuffer.self) { try client.writeInbound(bytes) }
+            loop.advanceTime(by: .seconds(1))
+        }
+        #expect(server.isActive)
+        clock.set(Self.year2090 + 1)
+        loop.advanceTime(by: .seconds(1))
+        #expect(!server.isActive)
+        client.close(promise: nil)
+        loop.advanceTime(by: .minutes(2))
+    }
 
     @Test(
         "Warning, metric and open connections follow the authority that expires first (N3)",

@@ -250,6 +250,25 @@ struct GatewayCertificateTests {
         }
     }
 
+    @Test("A reload that removes an authority closes the connections of its clients, and no others (N3)")
+    func removedAuthority() async throws {
+        try files.issueAuthority("old")
+        try issue("other", signer: "old")
+        try files.run("cp ca.pem new.pem && cat old.pem >>ca.pem")
+        let settings = ["gateways.echo.defaultRole=read"]
+        try await run(settings) { node in
+            let api = try await connect("api")
+            let other = try await connect("other")
+            #expect(await [api.next(), other.next()] == ["write api", "read other"])
+            try files.run("cp new.pem ca.pem")
+            node.reload { try configuration(settings) }
+            other.send("still here")
+            #expect(await other.next() == nil)
+            api.send("still here")
+            #expect(await api.next() == "still here")
+        }
+    }
+
     @Test("A client of a revoked authority cannot resume as that of another one with the same name (N3)")
     func resumption() async throws {
         try issue("api", extensions: "authorityKeyIdentifier=none")

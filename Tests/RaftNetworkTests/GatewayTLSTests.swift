@@ -213,11 +213,14 @@ struct GatewayTLSTests {
             #expect(await client.next() == nil)
             #expect(try await connect("client-write").next() == nil)
 
+            let silent = try await connect("member-2")
+            #expect(await silent.next() == "operate none")
             // Until now this node knew no members.
             try await node.raft.bootstrap([1: "unix:\(directory.path)/member.sock"])
             try await node.raft.wait(for: .role(.leader))
             member.send("hello")
             #expect(await member.next() == nil)
+            #expect(await silent.next() == nil)
             #expect(try await connect("member-2").next() == nil)
             #expect(rejections.contains("node 2 is not a member of the cluster"))
         }

@@ -28,6 +28,7 @@ final class GatewayConnection: ChannelDuplexHandler {
     private let admit: @Sendable (CertifiedIdentity) -> String?
     private var phase = Phase.open
     private var hasDeadline = false
+    private var memberCheck: Scheduled<Void>?
 
     /// - Parameter admit: Returns why the owner of a certificate may not be a client, or nil.
     init(
@@ -39,6 +40,10 @@ final class GatewayConnection: ChannelDuplexHandler {
         self.admit = admit
         member = connection.owner?.member == nil ? nil : connection.owner
     }
+
+    func handlerAdded(context: ChannelHandlerContext) { scheduleMemberCheck() }
+
+    func handlerRemoved(context: ChannelHandlerContext) { memberCheck.take()?.cancel() }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let changed = event as? RolesChanged {
@@ -65,6 +70,15 @@ final class GatewayConnection: ChannelDuplexHandler {
         // A client that follows a stream may never send again.
         checkMember()
         context.flush()
+    }
+
+    /// Repeats the check, because a request may submit commands for hours while its connection is silent.
+    private func scheduleMemberCheck() {
+        guard member != nil, phase != .rejected else { return }
+        memberCheck = connection.channel.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(250)) { [self] in
+            checkMember()
+            scheduleMemberCheck()
+        }
     }
 
     private func checkMember() {

@@ -53,7 +53,9 @@ extension DaemonNode {
         var problems = outcome.rejection.map { ["settings not reloaded: \($0)"] } ?? []
         for each in certificates {
             do {
-                try each.reload()
+                guard try each.reload() else { continue }
+                // The node's authorities also decide on the roles at a gateway with files of its own.
+                for affected in certificates { affected.checkConnections() }
             } catch {
                 problems.append("certificates not reloaded: \(error.message)")
                 tracer.error(

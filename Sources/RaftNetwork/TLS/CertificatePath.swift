@@ -69,6 +69,9 @@ struct CertificatePath: Sendable {
         return nil
     }
 
+    /// The time at which the first certificate of the path expires, in seconds since 1970.
+    var notAfter: Int64 { issuers.reduce(leaf.notAfter) { min($0, $1.notAfter) } }
+
     /// When each certificate of the path expires.
     var expiries: [Expiry] {
         [Expiry(time: leaf.notAfter, authority: nil, start: leaf.notBefore)]
@@ -105,6 +108,15 @@ struct CertificatePath: Sendable {
         else { return nil }
         return rejection(
             of: stolen, "has the revoked key \(stolen.fingerprint): replace the key and the certificate")
+    }
+
+    /// Returns a rejection if the path does not lead to one of the authorities that are trusted now, or nil.
+    func distrust(by current: Authorities) -> String? {
+        let keys = ([leaf] + issuers).map(\.key)
+        if current.certificates.contains(where: { keys.contains($0.key) }) { return nil }
+        // The file may have the issuer of an intermediate authority in its place.
+        if !top.isSelfSigned, current.issuer(of: top) != nil { return nil }
+        return "has \(leaf), whose authority was removed from \(current.file)"
     }
 
     /// Returns the reason to reject one certificate of the path.

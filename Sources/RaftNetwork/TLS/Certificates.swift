@@ -272,17 +272,22 @@ package final class Certificates: Sendable {
     package func revoke(_ keys: Set<KeyFingerprint>) {
         guard keys != revoked else { return }
         loading.withLock { _ in
-            let channels = state.withLock { state in
-                state.revoked = keys
-                return Array(state.channels.values)
-            }
+            state.withLock { $0.revoked = keys }
             // A resumed connection does not show the intermediate authorities of the other end.
             renewContexts()
-            for channel in channels { channel.pipeline.fireUserInboundEventTriggered(KeysRevoked()) }
+            checkConnections()
         }
     }
 
+    /// Closes the open connections whose keys or authorities are no longer trusted, without waiting for their timers.
+    package func checkConnections() {
+        let channels = state.withLock { Array($0.channels.values) }
+        for channel in channels { channel.pipeline.fireUserInboundEventTriggered(KeysRevoked()) }
+    }
+
     #if TLS
+    var authorities: Authorities { state.withLock { $0.loaded.authorities } }
+
     /// Keeps a verified path for resumed connections, in which the other end shows no intermediate authorities.
     func remember(_ path: CertificatePath) {
         state.withLock { state in
@@ -351,7 +356,7 @@ extension LoadedCertificates {
     fileprivate var ownerName: String { identity?.description ?? "the gateway" }
 }
 
-/// The user event that tells a gate of a new list of revoked keys.
+/// The user event that tells a gate of a new list of revoked keys, or of new authorities.
 struct KeysRevoked: Sendable {}
 
 /// The user event with the protocol that ALPN has chosen, if any. Comes before ``CertificateEvent/verified(_:)``.

@@ -65,6 +65,7 @@ final class TLSGate: ChannelInboundHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is KeysRevoked {
             if let rejection = path?.revocation(by: certificates.revoked) { fail(context, rejection) }
+            if phase == .open { check(context) }
             return
         }
         if let aborted = event as? HandshakeAborted {
@@ -180,9 +181,11 @@ final class TLSGate: ChannelInboundHandler {
 
     // MARK: Age
 
-    /// The time between two checks of whether the certificates have expired or were replaced.
+    /// The time between two checks of whether the certificates have expired or were replaced. One check follows the
+    /// expiry of the other end's within a second, so that its running requests stop (rule N3).
     private var pause: TimeAmount {
-        min(.seconds(60), max(.milliseconds(1), TimeAmount(certificates.maximumAge / 4)))
+        let untilExpiry = path.map { max(1, $0.notAfter + 1 - certificates.secondsSince1970) } ?? 60
+        return min(.seconds(min(60, untilExpiry)), max(.milliseconds(1), TimeAmount(certificates.maximumAge / 4)))
     }
 
     private func check(_ context: ChannelHandlerContext) {
@@ -191,6 +194,7 @@ final class TLSGate: ChannelInboundHandler {
         if let owner, let path, certificates.owner(of: path) == nil {
             return fail(context, "has the certificate of \(owner), whose authority the node does not trust any more")
         }
+        if let rejection = path?.distrust(by: certificates.authorities) { return fail(context, rejection) }
         end = end ?? certificates.end(ofConnectionsAfter: replacements)
         guard let end else {
             guard now > expiry.time else { return schedule(context, in: pause) { [self] in check(context) } }
