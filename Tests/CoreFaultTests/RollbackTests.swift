@@ -401,10 +401,54 @@ struct RollbackTests {
         #expect(try Self.winsElection(against: commit, isLate: isLate) == (commit == 2))
     }
 
+    /// Returns the role of node 1 after each of its pre-votes, which node 2 grants before node 3 can answer.
+    /// - Parameter answers: For each pre-vote, whether node 3 then reports committed entries; nil if it is silent.
+    private static func roles(
+        beside answers: [Bool?], hasRestarted: Bool = true, _ options: RaftOptions = RaftOptions()
+    )
+        throws -> [EngineRole]
+    {
+        var node = try TestEngine(log: [1], options: options)
+        if hasRestarted {
+            node = try TestEngine(disk: node.disk, options: options)
+        }
+        for id: UInt64 in [2, 3] {
+            node.step(.reached(TestEngine.member(id)))
+        }
+        return try answers.map { isVeto in
+            var requests: [VoteRequest] = []
+            while requests.isEmpty {
+                requests = node.deadline().voteRequests
+            }
+            let request = try #require(requests.first)
+            var reply = VoteReply(
+                term: 1, askedTerm: request.term, round: request.round, isPreVote: true, isGranted: true)
+            node.receive(.voteReply(reply), from: 2)
+            let role = node.engine.role
+            guard role == .preCandidate, let isVeto else { return role }
+            reply.isGranted = false
+            reply.lacksCommittedEntries = isVeto
+            node.receive(.voteReply(reply), from: 3)
+            return node.engine.role
+        }
+    }
+
+    @Test(
+        "After a restart, a pre-vote waits for each connected voter, unless that has missed the last one (V19)",
+        arguments: [
+            ([true, true], [.preCandidate, .preCandidate]), ([false], [.candidate]),
+            ([nil, nil], [.preCandidate, .candidate]),
+        ] as [([Bool?], [EngineRole])])
+    func awaitsVeto(answers: [Bool?], roles: [EngineRole]) throws { #expect(try Self.roles(beside: answers) == roles) }
+
+    @Test("A node that starts for the first time waits only for a quorum (V19)")
+    func firstStart() throws { #expect(try Self.roles(beside: [nil], hasRestarted: false) == [.candidate]) }
+
     #if TestBuild
     private static let rules: [RuleCheck] = [
         (.electOlderCopy, { try !winsElection(against: 3, isLate: true, $0) }),
         (.giveUpVoteForLaterRun, { try keepsVoteAfterLaterRun(voters: 3, $0) }),
+        (.outrunVeto, { try roles(beside: [true], $0) == [.preCandidate] }),
         (.rejectRolledBackPeer, { try acceptsRevertedPeer($0) }),
         (.forgetLaterRuns, { try grants(doubting([2], $0)) == [false, false] }),
         (.doubtIndispensableVoter, { try grants(doubting([2, 3], $0)) == [true, true] }),

@@ -18,7 +18,7 @@ package import RaftMembership
 /// - versions: in a model all nodes run the same release;
 /// - the node's condition, the notice of admission and the log's time: no model changes or uses them;
 /// - the last reported protocol violation: it only prevents a repeated report;
-/// - doubts: in a model no node remembers a later run of a peer.
+/// - doubts: in a model no node remembers a later run of a peer, or has a connection whose answer it could await.
 ///
 /// If the membership changes, nodes differ from each other and must not be renamed. The state then contains their
 /// names.

@@ -51,7 +51,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case moveUnchecked, keepSuspect, ignoreLaterRun, keepEarlierIncarnation
     case ignoreApplyingLearner
     case giveUpVoteForLaterRun, trustRolledBackConfiguration, electOlderCopy
-    case rejectRolledBackPeer, forgetLaterRuns, doubtIndispensableVoter
+    case rejectRolledBackPeer, forgetLaterRuns, doubtIndispensableVoter, outrunVeto
     // The autopilot and discovery.
     case promoteBesideSilent, swapRespondingVoter, removeBelowMinimum, promoteUnhealthy, promoteReturned
     case promoteUnlinked, keepUnfitVoter, demoteForSharedFault, lowerTolerance, keepCrowdedZone, forgetReadReplica

@@ -95,8 +95,10 @@ struct SafeguardScenarioTests {
         try await Self.expectEverywhere("new", in: cluster)
     }
 
-    @Test("Two reverted voters learn from the intact one that they lack committed entries (M10)")
-    func revertedPair() async throws {
+    @Test(
+        "Two reverted voters learn from the intact one that they lack committed entries, also from afar (M10, V19)",
+        arguments: [0, 40_000_000] as [UInt64])
+    func revertedPair(delay: UInt64) async throws {
         let cluster = try await Self.started()
         let (intact, second, third) = try await Self.roles(in: cluster)
         var copies: [NodeID: SimulatedDisk.Copy] = [:]
@@ -110,6 +112,7 @@ struct SafeguardScenarioTests {
         }
         try cluster.pass(.seconds(1))
         for id in [second, third] {
+            cluster.core.network.slow(try cluster.find(intact).index, try cluster.find(id).index, by: delay)
             try await cluster.start(id)
         }
         try await Self.expectEverywhere("new", in: cluster)

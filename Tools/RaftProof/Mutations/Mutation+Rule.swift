@@ -71,6 +71,7 @@ extension Mutation {
         case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote, .keepSuspect, .ignoreLaterRun: "M10"
         case .giveUpVoteForLaterRun, .trustRolledBackConfiguration, .electOlderCopy: "M10"
         case .rejectRolledBackPeer, .forgetLaterRuns, .doubtIndispensableVoter: "M10"
+        case .outrunVeto: "V19"
         case .serveRestoreAtOnce: "M12"
         case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned,
             .promoteUnlinked, .keepUnfitVoter, .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone,
@@ -231,7 +232,7 @@ extension Mutation {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
             .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
-            .leadWithoutDialling,
+            .outrunVeto, .leadWithoutDialling,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

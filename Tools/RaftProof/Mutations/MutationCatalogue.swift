@@ -16,7 +16,7 @@ package enum MutationCatalogue {
         // A node that lost data is kept out before a leader could notice it (rule M10).
         .keepSuspectInQuorum,
         // Restored voters that lack acknowledged entries never run as a quorum, and none was the only voter.
-        .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
+        .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy, .outrunVeto,
         // The requests of this leader always prove a follower's whole log. Those of another leader may not.
         .commitUnverified,
         // The answer includes everything that any client was told: a leader answers with what it has applied.
@@ -122,7 +122,7 @@ package enum MutationCatalogue {
         .preferLastOldVoter: "SuccessionTests", .stepDownWithoutSuccessor: "DiskStallTests",
         .skipElectionBackoff: "ElectionBackoffTests",
         .giveUpVoteForLaterRun: "RollbackTests", .doubtIndispensableVoter: "RollbackTests",
-        .rejectRolledBackPeer: "RollbackTests", .forgetLaterRuns: "RollbackTests",
+        .rejectRolledBackPeer: "RollbackTests", .forgetLaterRuns: "RollbackTests", .outrunVeto: "RollbackTests",
         .trustRolledBackConfiguration: "RollbackTests", .electOlderCopy: "RollbackTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",

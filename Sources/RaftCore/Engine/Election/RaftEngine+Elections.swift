@@ -16,6 +16,12 @@ package struct Election: Hashable, Sendable {
     /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
     private(set) var transferredFrom = Term.zero
     private(set) var owedVote: PendingVote?
+    /// Whether this node has had a leader since its start.
+    var hasKnownLeader = false
+    /// The voters whose answers this pre-vote awaits, even if a quorum has granted it (rule V19).
+    private(set) var awaited: [Member] = []
+    /// The voters that have let an awaited pre-vote expire, and have not answered since. None of them is in `awaited`.
+    private var silent: [Member] = []
     /// The number of election timeouts since the last message from a leader.
     var timeouts: UInt64 = 0
     /// The number of terms that this node has entered since it last had a leader.
@@ -39,6 +45,19 @@ package struct Election: Hashable, Sendable {
     mutating func endCampaign() {
         votes = []
         transferredFrom = .zero
+    }
+
+    /// Makes the next pre-vote wait for these voters, unless one has left an earlier one unanswered.
+    mutating func awaitAnswers(of voters: [Member]) {
+        silent = voters.filter { silent.contains($0) || awaited.contains($0) }
+        awaited = voters.filter { !silent.contains($0) }
+    }
+
+    mutating func recordAnswer(of voter: Member, to round: UInt64) {
+        silent.removeAll { $0 == voter }
+        if round == campaign {
+            awaited.removeAll { $0 == voter }
+        }
     }
 
     mutating func countVote(of slot: Int) {
@@ -122,6 +141,11 @@ extension RaftEngine {
     private mutating func startPreVote() {
         change(role: .preCandidate, leader: nil)
         beginCampaign(transferredFrom: .zero)
+        // A node that has restarted cannot know that its data is current until it has had a leader. If a majority was
+        // rolled back, its votes would come before the veto of an intact voter that is farther away (rule V19).
+        let mayBeRolledBack = hard.startCounter > 1 && !election.hasKnownLeader
+        let connected = mayBeRolledBack ? others.filter { membership.isVoter($0) && hasReached($0.id) } : []
+        election.awaitAnswers(of: connected)
         effects.append(.trace(.electionStarted(term.next, isPreVote: true)))
         countOwnVote()
         for peer in others {
@@ -188,7 +212,10 @@ extension RaftEngine {
     private mutating func countVotes() {
         guard election.isWon(by: quorum) else { return }
         switch role {
-        case .preCandidate: startElection()
+        case .preCandidate:
+            if election.awaited.isEmpty {
+                startElection()
+            }
         case .candidate:
             if !log.isHardStatePending {
                 becomeLeader()
@@ -209,6 +236,7 @@ extension RaftEngine {
 
     mutating func receive(_ reply: VoteReply, from voter: Member) {
         reportIfLate(reply, from: voter)
+        election.recordAnswer(of: voter, to: reply.round)
         // A rejection can show a higher term. A granted pre-vote only repeats the requested term, which no node has
         // entered yet.
         if reply.term > term {
@@ -222,10 +250,12 @@ extension RaftEngine {
         let asked = role == .preCandidate ? term.next : term
         let isAnswer =
             reply.isPreVote == (role == .preCandidate) && reply.round == election.campaign && reply.askedTerm == asked
-        guard role == .preCandidate || role == .candidate, isAnswer, reply.isGranted, !withholdsVotes(from: voter),
+        guard role == .preCandidate || role == .candidate, isAnswer,
             let slot = membership.slot(of: voter), slot < election.votes.count
         else { return }
-        election.countVote(of: slot)
+        if reply.isGranted, !withholdsVotes(from: voter) {
+            election.countVote(of: slot)
+        }
         countVotes()
     }
 

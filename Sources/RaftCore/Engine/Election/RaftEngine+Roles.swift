@@ -90,6 +90,7 @@ extension RaftEngine {
         }
         if newLeader != nil {
             election.leaderlessTerms = 0
+            election.hasKnownLeader = true
         }
         if newLeader != leader {
             leader = newLeader
