@@ -90,6 +90,22 @@ struct VirtualTableTests {
         #expect(reason.hasSuffix(StatementRules.tableColumn) || reason.hasSuffix(StatementRules.rank))
     }
 
+    @Test(
+        "The copy that UPDATE … FROM makes of the hidden columns hides no other read of them",
+        arguments: [
+            "UPDATE f SET b = f + 0 * row_number() OVER () FROM doc", "UPDATE f SET b = f + 0 * count(*) FROM doc",
+            "CREATE TRIGGER x AFTER INSERT ON doc BEGIN UPDATE f SET f = NULL FROM doc; END; "
+                + "INSERT INTO doc (body) SELECT max(0, 0, 0, 0, 0, f) FROM f WHERE 1 AND a NOTNULL AND a NOTNULL",
+        ])
+    func hiddenColumnBesideCopy(sql: String) throws { #expect(try Bench(Self.schema).reason(sql) != "") }
+
+    @Test("UPDATE … FROM is permitted beside a join with USING and the function rank")
+    func updateBesideUsing() throws {
+        let view = "CREATE VIEW v AS SELECT a.id FROM doc a JOIN doc b USING (id) ORDER BY rank() OVER ()"
+        let bench = try Bench("\(Self.schema); \(view)")
+        #expect(try bench.reason("UPDATE f SET b = body FROM doc WHERE id = f.rowid") == "")
+    }
+
     @Test("The check for hidden columns permits other joins and updates, and runs no pragma")
     func harmlessStatements() throws {
         let bench = try Bench(Self.schema + "; INSERT INTO f VALUES ('a', 'b'); INSERT INTO doc VALUES (1, 'c')")

@@ -489,7 +489,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         }
         if checksHiddenColumns, !call.findings.isPragma, let start = outline.names.first?.range.lowerBound {
             let sql = UnsafeRawBufferPointer(start: text, count: tail - text).dropFirst(start)
-            try virtualTables.checkHiddenColumns(in: String(decoding: sql, as: UTF8.self), on: raw)
+            try virtualTables.checkHiddenColumns(
+                in: String(decoding: sql, as: UTF8.self), isNamed: call.findings.namesTableColumn, on: raw)
         }
         // A cached statement would take some steps before it notices that the schema has changed.
         if call.findings.changesSchema { cache = StatementCache() }

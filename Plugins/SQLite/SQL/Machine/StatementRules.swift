@@ -138,6 +138,8 @@ struct StatementRules {
         var createsVirtualTable = false
         var builtIndexes: Set<String> = []
         var dropsVirtualTable = false
+        /// Whether the statement names the column of a virtual table that has the name of a virtual table.
+        var namesTableColumn = false
         var selects = false
         var usesPragma = false
         /// Whether the statement itself is a pragma. Other statements may run one through a virtual table.
@@ -180,6 +182,9 @@ struct StatementRules {
         case SQLITE_READ:
             // SQLite does not report every read, so `obstacle(toJoinsOf:)` and `checkHiddenColumns` complete this.
             if isQuery, Self.maskedColumns[names.first] == names.second { return SQLITE_IGNORE }
+            if virtual.contains(names.first), virtual.contains(names.second) {
+                found.namesTableColumn = true
+            }
             guard !isQuery, names.second == "rank", virtual.contains(names.first) else { return SQLITE_OK }
             reason = Self.rank
         case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE:

@@ -126,17 +126,18 @@ struct VirtualTables {
     /// arguments of a table can compute both without a report.
     ///
     /// Explaining a write sets `sqlite3_changes` to 0.
-    /// - Parameter sql: One valid statement, from its first word on. Not a pragma, which even `EXPLAIN` would run.
-    func checkHiddenColumns(in sql: String, on connection: RawConnection) throws {
+    /// - Parameters:
+    ///   - sql: One valid statement, from its first word on. Not a pragma, which even `EXPLAIN` would run.
+    ///   - isNamed: Whether the authorizer has reported a column with the name of its table.
+    func checkHiddenColumns(in sql: String, isNamed: Bool, on connection: RawConnection) throws {
         let reads = Dictionary(grouping: try Self.columnReads(of: sql, on: connection), by: \.table)
         guard !reads.isEmpty else { return }
         for table in fullTextTables {
             guard let address = try Self.address(of: table, on: connection), let own = reads[address] else { continue }
             let visible = try connection.texts("SELECT name FROM pragma_table_info(?1)", table).count
             let hidden = own.filter { $0.column >= visible }
-            guard let first = hidden.first, try !Self.areCopiesOfUpdate(hidden, in: sql, on: connection) else {
-                continue
-            }
+            guard let first = hidden.first else { continue }
+            if !isNamed, try Self.areCopiesOfUpdate(hidden, of: table, in: sql, on: connection) { continue }
             throw SQLError(.notAllowed, first.column == visible ? StatementRules.tableColumn : StatementRules.rank)
         }
     }
@@ -145,14 +146,17 @@ struct VirtualTables {
         let program = try RawStatement("EXPLAIN \(sql)", on: connection.handle)
         var cursors: [Int64: String] = [:]
         var reads: [ColumnRead] = []
+        // The addresses of instructions begin again in the program of each trigger.
+        var position: Int64 = 0
         while try program.step() {
+            position += 1
             switch program.text(at: 1) {
             case "VOpen": cursors[program.integer(at: 2)] = program.text(at: 5)
             // With the flag 1, an UPDATE passes the column on unchanged.
             case "VColumn" where program.integer(at: 6) & 1 == 0:
                 reads.append(
                     ColumnRead(
-                        table: cursors[program.integer(at: 2)], position: program.integer(at: 0),
+                        table: cursors[program.integer(at: 2)], position: position,
                         column: program.integer(at: 3), register: program.integer(at: 4)))
             default: break
             }
@@ -176,16 +180,19 @@ struct VirtualTables {
     /// Returns whether reads of hidden columns only pass them on unchanged, as `UPDATE … FROM` does without the flag in
     /// older versions of SQLite.
     ///
-    /// It copies both columns in a row. A client can copy `rank` only with `USING`, because the authorizer refuses it
-    /// elsewhere.
-    private static func areCopiesOfUpdate(_ reads: [ColumnRead], in sql: String, on connection: RawConnection) throws
-        -> Bool
-    {
+    /// It copies both columns in a row. But a window or an aggregate shares one read between that copy and an
+    /// expression of the client, so the statement must not name either column. Only `USING` can without a report.
+    private static func areCopiesOfUpdate(
+        _ reads: [ColumnRead], of table: String, in sql: String, on connection: RawConnection
+    ) throws -> Bool {
         guard reads.count.isMultiple(of: 2),
             stride(from: 0, to: reads.count, by: 2).allSatisfy({ reads[$0].precedes(reads[$0 + 1]) })
         else { return false }
+        let hidden = [table, "rank"].map { name in Array(name.utf8).withUnsafeBytes(StatementOutline.key) }
         let texts = try [sql] + connection.texts("SELECT sql FROM sqlite_master WHERE type IN ('view', 'trigger')")
-        return texts.allSatisfy { sqlite3_strlike("%using%rank%", $0, 0) != 0 }
+        return texts.allSatisfy { text in
+            text.withCString { StatementOutline($0, isOneStatement: false) }.joinColumns.isDisjoint(with: hidden)
+        }
     }
 
     /// Clears the counts of steps of the modules' statements, by which SQLite calls the progress handler.
