@@ -99,6 +99,13 @@ extension RealProcesses {
                 await host.raftd("restore", data: host.victim + "/1", host.cluster.path("backup")), "other users can")
         }
 
+        @Test("Root gives no archive to a user who has created its directory first")
+        func squattedArchive() async throws {
+            let host = try await ServiceHost()
+            #expect(chmod(host.cluster.directory, 0o1777) == 0)
+            try host.expectRejected(await host.cluster.raftctl(["archive", host.home]), "any user could")
+        }
+
         @Test("Root reads no backup, archive or data directory through a link of the service's user")
         func input() async throws {
             let host = try await ServiceHost()

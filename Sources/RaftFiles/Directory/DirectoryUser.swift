@@ -21,10 +21,14 @@ package struct DirectoryUser: Sendable {
     package init?(of directory: DataDirectory) throws(StorageError) {
         guard let control = PathControl(of: directory.path) else { return nil }
         guard case .user(let user, let fileGroup) = control.controller else {
+            let remedy =
+                control.controller == .creator
+                ? "create it first, with mkdir or with install -d -o USER -g GROUP"
+                : "run chmod go-w \(control.prefix), or create it with install -d -o USER -g GROUP"
             throw StorageError(
                 .io,
-                "root does not work in \(directory.path), because other users can write to \(control.prefix): create "
-                    + "it for the node's user with install -d -o USER -g GROUP, or use another directory")
+                "root does not work in \(directory.path), because other users can write to \(control.prefix): \(remedy)"
+            )
         }
         let account = getpwuid(user)
         self.directory = directory
@@ -43,6 +47,9 @@ package struct DirectoryUser: Sendable {
             "root does not work in \(path), because user \(name) can redirect that path, and it leads to a directory "
                 + "of another user: check it for links, and then give the directory to \(name), or move it")
     }
+
+    /// Whether this user may be a stranger who has created the directory first, because anybody could.
+    package var mayBeStranger: Bool { control.isBelowPublicDirectory }
 
     /// Makes all threads of this process run as this user, with its groups. That cannot be undone.
     /// - Throws: `StorageError` code `io` if the system forbids it, or if the user cannot reach the directory.

@@ -25,6 +25,8 @@ package struct PathControl: Sendable {
     private(set) var controller = Controller.root
     /// The part of the path that only root can change, with its links resolved. It ends with a slash.
     private(set) var prefix = "/"
+    /// Whether every user could have created the first component after `prefix`, as in `/tmp`.
+    private(set) var isBelowPublicDirectory = false
     /// The components after `prefix`.
     private(set) var rest: [String]
 
@@ -58,7 +60,10 @@ package struct PathControl: Sendable {
             guard lstat(prefix + name, &entry) == 0 else { return !isShared ? .root : isSticky ? .creator : .writers }
             let kind = entry.st_mode & S_IFMT
             if isShared, name != ".." {
-                guard entry.st_uid == 0 else { return .user(entry.st_uid, group: entry.st_gid) }
+                guard entry.st_uid == 0 else {
+                    isBelowPublicDirectory = directory.st_mode & S_IWOTH != 0
+                    return .user(entry.st_uid, group: entry.st_gid)
+                }
                 // Others cannot rename root's files in a sticky directory, but they may have made a hard link there.
                 guard isSticky, kind == S_IFDIR || entry.st_nlink == 1 else { return .writers }
             }

@@ -108,6 +108,13 @@ struct ArchiveCommand: AsyncParsableCommand {
             backupClient: global.client(defaultTimeout: .seconds(600)), report: Self.report
         )
         if let user = try DirectoryUser(of: DataDirectory(directory)) {
+            // That user can read the whole archive.
+            guard !user.mayBeStranger else {
+                throw StorageError(
+                    .io,
+                    "root does not archive into \(directory), because user \(user.name) controls it, and any user "
+                        + "could have created it: use another directory, or run this as that user")
+            }
             try user.switchProcess()
             Self.report(.progress("running as user \(user.name), who owns \(directory) or its parent"))
         }
