@@ -53,8 +53,8 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: help run trace test test-all prove switches templates simulations sanitize-thread sanitize-address build-thread \
-	build-address fuzz generate sim seeds model soak large raft-check release-check test-system trace-cost budget build-tools bench \
-	lint docs release static install deb deps
+	build-address fuzz fuzz-decoders generate sim seeds model soak large raft-check release-check test-system trace-cost budget \
+	build-tools bench lint docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -136,6 +136,16 @@ fuzz: raft-check $(CHECKED) ## More tests: attack real nodes for SECONDS
 	@$(SWIFT) build $(PROVE) --product raftd
 	@$(CHECK) fuzz --duration $(SECONDS)
 	@DURATION=$(SECONDS) Tests/EndToEnd/etcd/check.sh fuzz bursts
+
+# Runs libFuzzer on each decoder, or on DECODERS, for five minutes or SECONDS. The build is for debugging, because that
+# checks assertions and the bounds of unsafe buffers. Only Swift is instrumented.
+fuzz-decoders: SECONDS := 300
+fuzz-decoders: FOLDER := .build-fuzz
+fuzz-decoders: deps ## More tests: fuzz the decoders by coverage, each for SECONDS; DECODERS=NAME runs some
+	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
+	@SWIFT_RAFT_ONLY=raft-fuzz $(SWIFT) build --product raft-fuzz --scratch-path $(FOLDER) --traits default,TLS,SQLite \
+		$(QUICK) $(addprefix -Xswiftc ,-sanitize=fuzzer -profile-generate -profile-coverage-mapping)
+	@scripts/fuzz-decoders.py $(FOLDER) $(SECONDS) $(DECODERS)
 
 # Writes everything that is made from code: tables in the guides, the catalogue for journald, golden values.
 generate: deps ## Every day: write the tables and files that are made from code

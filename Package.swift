@@ -280,6 +280,12 @@ let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(Str
     return [name] + dependencies.compactMap { if case .byNameItem(let name, _) = $0 { name } else { nil } }
 }
 
+/// The program of `make fuzz-decoders`. It links only with libFuzzer, so it exists only if `SWIFT_RAFT_ONLY` names it.
+let fuzzer = Target.executableTarget(
+    name: "raft-fuzz",
+    dependencies: core + tls + ["RaftTransportUnix", "RaftBackups", "RaftKeyValue", "RaftHrana", nioCore],
+    path: "Tools/raft-fuzz", swiftSettings: settings + [.enableExperimentalFeature("Extern")])
+
 let package = Package(
     name: "swift-raft",
     platforms: [.macOS(.v15)],
@@ -357,7 +363,8 @@ let package = Package(
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.0"),
         .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
     ],
-    targets: sources + development.filter { $0.type == .regular || only?.contains($0.name) ?? true },
+    targets: sources + development.filter { $0.type == .regular || only?.contains($0.name) ?? true }
+        + (only?.contains(fuzzer.name) == true ? [fuzzer] : []),
     swiftLanguageModes: [.v6]
 )
 
