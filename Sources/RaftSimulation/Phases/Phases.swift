@@ -52,6 +52,8 @@ final class Phases {
     private var survivorsWithLatentFaults: [SimulatedNode] = []
     /// Whether the core was a quorum of all configurations at the start of phase 2.
     private var hadCoreQuorum = false
+    /// The voters of the configurations in effect, and the time at which they were first seen.
+    private var voterSets: (sets: Set<[NodeID]>, since: Instant) = ([], .origin)
     /// The last time at which a member did not claim that the cluster is healthy.
     private var lastUnhealthy = Instant.origin
 
@@ -260,6 +262,10 @@ final class Phases {
     private func pass() throws(Violation) {
         if core.phase == .liveness { properties.recordFault(lasting: healthLimit) }
         try world.run(for: Self.step)
+        let sets = Set(configurations.map(\.voters))
+        if sets != voterSets.sets {
+            voterSets = (sets, world.now)
+        }
     }
 
     /// Returns what the phase still waits for, with the rule that promises it; nil if there is nothing.
@@ -302,7 +308,7 @@ final class Phases {
         }
         if hasLostData, !properties.isQuorum(of: membership, isCorrect) { return .lostQuorum }
         if !survivorsWithLatentFaults.isEmpty { return .latentFault }
-        let isChangeEarly = nodes.allSatisfy { $0.configuredAt < start + healthDeadline }
+        let isChangeEarly = voterSets.since < start + healthDeadline
         if victims.isEmpty, hadCoreQuorum, !hasCoreQuorum, isChangeEarly { return .lateChange }
         // The others excuse only that the cluster is not writable. Calls must succeed all the same.
         guard !probes.isEmpty, probes.allSatisfy(\.hasSucceeded) else { return nil }
