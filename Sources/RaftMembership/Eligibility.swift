@@ -139,7 +139,10 @@ package struct Eligibility: Hashable, Sendable {
     package var hasSpace: Bool { !faults.contains(.fullDisk) && !fitness.isLowOnSpace }
 
     /// Whether no known fault keeps it from storing entries.
-    package var canStore: Bool { grade > .barred && hasSpace && !fitness.isStopping }
+    package var canStore: Bool { canStoreDeletions && hasSpace }
+
+    /// Whether no known fault keeps it from storing the commands that free space (rule D15).
+    package var canStoreDeletions: Bool { grade > .barred && !faults.contains(.fullDisk) && !fitness.isStopping }
 
     /// Whether no known fault makes its state wrong or incomplete.
     package var hasIntactState: Bool { faults.isDisjoint(with: [.halted, .quarantined, .corruptState]) }

@@ -135,7 +135,8 @@ struct SuccessionTests {
     /// Returns the first voter to which node 1, the leader of five, transfers leadership within 20 seconds.
     /// - Parameter reached: The voters that node 2 reaches. It has the default priority, and nodes 3 to 5 the lowest.
     private func firstTarget(
-        silent: [NodeID] = [], faults: [NodeID: MemberFaults], secondReaches reached: [NodeID], priority: UInt8 = 10
+        silent: [NodeID] = [], faults: [NodeID: MemberFaults], secondReaches reached: [NodeID], priority: UInt8 = 10,
+        lowOnSpace: [NodeID] = []
     ) throws -> NodeID? {
         let leader = try TestEngine.leader(1, TestEngine.five, with: [2, 3])
         var view = try #require(leader.engine.leaderView(at: leader.now))
@@ -147,6 +148,7 @@ struct SuccessionTests {
             var peer = LeaderView.Peer(member: original.member)
             peer.responds = !silent.contains(id)
             peer.fitness = id == 2 ? Fitness() : Self.low
+            peer.fitness.isLowOnSpace = lowOnSpace.contains(id)
             peer.faults = faults[id] ?? []
             peer.mayLead = peer.eligibility.mayTakeOver
             return peer
@@ -169,6 +171,13 @@ struct SuccessionTests {
         #expect(try firstTarget(silent: [4, 5], faults: [3: fault], secondReaches: [1, 3, 4, 5]) == 2)
         #expect(try firstTarget(silent: [4, 5], faults: [3: fault], secondReaches: [1, 3]) == nil)
         #expect(try firstTarget(silent: [4, 5], faults: [:], secondReaches: [1, 3, 4, 5]) == nil)
+    }
+
+    @Test("A leader that can commit nothing gives way to a voter whose quorum can still free space (T3, D15)")
+    func blockedBesideLowVoters() throws {
+        let all: [NodeID] = [1, 3, 4, 5]
+        #expect(try firstTarget(silent: [4, 5], faults: [1: .fullDisk], secondReaches: all, lowOnSpace: [2, 3]) == 2)
+        #expect(try firstTarget(silent: [5], faults: [:], secondReaches: all, lowOnSpace: [2, 3, 4]) == nil)
     }
 
     @Test("Leadership does not return to a higher priority whose quorum cannot store (T3)")

@@ -15,6 +15,9 @@ struct SuccessionPolicy {
     /// The way in which a voter would be a better leader, the most urgent first.
     private enum Advantage: Comparable { case release, service, space, links, disk, priority }
 
+    /// The commands that a quorum can commit. Voters that are low on space store only those that free some (rule D15).
+    private enum Capacity: Comparable { case nothing, deletions, all }
+
     /// The wait after a transfer, successful or not. One that fails blocks proposals for a moment.
     private struct Backoff {
         private(set) var end = Duration.zero
@@ -165,10 +168,10 @@ struct SuccessionPolicy {
     /// ignore the candidates that it does not reach.
     private mutating func yieldToQuorum(_ view: LeaderView) -> Transfer? {
         let silent = view.silentVoters
-        let isBlocked = !canCommit(view)
+        let own = capacityOfQuorum(view)
         let links = view.peers.filter { peer in
-            guard isBlocked, peer.responds, let reached = reach(of: peer, in: view) else { return false }
-            return reached.contains(where: silent.contains) && canStore(in: view, isReached: reached.contains)
+            guard own < .all, peer.responds, let reached = reach(of: peer, in: view) else { return false }
+            return reached.contains(where: silent.contains) && capacity(in: view, isReached: reached.contains) > own
         }
         blockedSince = links.isEmpty ? nil : blockedSince ?? view.time
         // A peer still names a voter that has died for one deadline (H1).
@@ -181,12 +184,12 @@ struct SuccessionPolicy {
         return Transfer(target: successor?.member.id, reason: reason)
     }
 
-    /// Returns whether this leader can commit, and a peer is not known to reach a quorum that can store. A voter that
+    /// Returns whether the voters that a peer is known to reach can store less than those of this leader. A voter that
     /// this leader does not hear may be the one that has made that peer give way.
     private func wouldBeBlocked(_ peer: LeaderView.Peer, in view: LeaderView) -> Bool {
-        guard let reached = reach(of: peer, in: view), canCommit(view) else { return false }
+        guard let reached = reach(of: peer, in: view) else { return false }
         let silent = view.silentVoters
-        return !canStore(in: view) { reached.contains($0) && !silent.contains($0) }
+        return capacity(in: view) { reached.contains($0) && !silent.contains($0) } < capacityOfQuorum(view)
     }
 
     /// Returns a peer and the voters that it reaches; nil if it has not reported any.
@@ -197,23 +200,28 @@ struct SuccessionPolicy {
         return reached + [peer.member.id]
     }
 
-    /// Returns whether a quorum responds and can store. A voter that needs a snapshot gets none from a wrong state.
-    private func canCommit(_ view: LeaderView) -> Bool {
+    /// Returns what the voters that respond can commit. A voter that needs a snapshot gets none from a wrong state.
+    private func capacityOfQuorum(_ view: LeaderView) -> Capacity {
         let sendsSnapshots = view.eligibility.hasIntactState
-        return canStore(in: view) { id in
+        return capacity(in: view) { id in
             guard let peer = view.peers.first(where: { $0.member.id == id }) else { return true }
             return peer.responds && (sendsSnapshots || !peer.isReceivingSnapshot)
         }
     }
 
-    /// Returns whether the voters that are reached are a quorum, without those known to store nothing.
-    private func canStore(in view: LeaderView, isReached: (NodeID) -> Bool) -> Bool {
-        view.membership.quorum.isSatisfied { slot in
-            let member = view.membership.members[slot].member
-            guard isReached(member.id) else { return false }
-            guard let peer = view.peers.first(where: { $0.member == member }) else { return view.eligibility.canStore }
-            return !peer.responds || peer.eligibility.canStore
+    /// Returns what a quorum of the voters that are reached can store, as far as their faults are known.
+    private func capacity(in view: LeaderView, isReached: (NodeID) -> Bool) -> Capacity {
+        func isQuorum(_ stores: (Eligibility) -> Bool) -> Bool {
+            view.membership.quorum.isSatisfied { slot in
+                let member = view.membership.members[slot].member
+                guard isReached(member.id) else { return false }
+                guard let peer = view.peers.first(where: { $0.member == member }) else {
+                    return stores(view.eligibility)
+                }
+                return !peer.responds || stores(peer.eligibility)
+            }
         }
+        return isQuorum(\.canStore) ? .all : isQuorum(\.canStoreDeletions) ? .deletions : .nothing
     }
 
     // MARK: The established release
