@@ -62,7 +62,8 @@ def ignored():
         cluster.must("bootstrap", on=1)
         cluster.must("member", "remove", "2")
         expect("a bootstrap stays idempotent after a removal", cluster.raftctl("bootstrap", on=1).returncode, 0)
-        expect("the members were reported once", len(cluster.lines(command)), 1)
+        reports = [line for line in cluster.lines("raft.settings.ignored") if command in line]
+        expect("the members were reported once", len(reports), 1)
         expect("so was the other setting", len(cluster.lines("metrics.hosts: has no effect")), 1)
 
 
