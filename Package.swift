@@ -56,6 +56,9 @@ let sources: [Target] = [
     module("RaftCore", ["RaftMembership", "RaftCoding", "RaftTracing", deque, lifecycle], c: "CRaftChecksum"),
     .target(name: "CRaftChecksum", path: "Sources/RaftCore/CRaftChecksum"),
 
+    // The safeguards above consensus, without threads, clocks or files.
+    module("RaftSupervisor", core),
+
     // Storage.
     module("RaftFiles", core + ["RaftPlatform"]),
     module("RaftMemory", core + ["RaftPlatform"]),
@@ -76,13 +79,13 @@ let sources: [Target] = [
         providers: [.apt(["libsystemd-dev"])]),
 
     // The client, backups, a node in a server, the daemon, and the programs.
-    module("RaftClient", core + sockets + ["RaftPlatform", "CRaftChecksum"]),
+    module("RaftClient", core + sockets + ["RaftSupervisor", "RaftPlatform", "CRaftChecksum"]),
     module("RaftBackups", core + ["RaftClient", "RaftFiles", "RaftPlatform", "CRaftChecksum"]),
     module(
         "RaftService",
         core + sockets + [
             "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftBackups", "RaftPlatform",
-            deque, metrics, lifecycle, signals, logging, arguments,
+            "RaftSupervisor", deque, metrics, lifecycle, signals, logging, arguments,
         ]),
     module(
         "RaftDaemon",
@@ -113,7 +116,7 @@ let sources: [Target] = [
 
     // For tests, ours and those of users.
     module("RaftTesting", core + ["RaftPlatform", "CRaftChecksum", lifecycle, logging]),
-    module("RaftSimulation", core + [deque, "RaftTesting", "RaftMemory"]),
+    module("RaftSimulation", core + [deque, "RaftSupervisor", "RaftTesting", "RaftMemory"]),
     module("RaftCrashRecorder", ["RaftTesting"], c: "CRaftCrashRecorder"),
     .target(name: "CRaftCrashRecorder", path: "Sources/RaftCrashRecorder/CRaftCrashRecorder"),
 
@@ -202,6 +205,7 @@ let development: [Target] = [
     tests("CoreDriverTests", ["CoreTestHelpers", "TestHelpers"]),
     tests("CoreApplyTests", ["CoreTestHelpers", "TestHelpers"]),
     tests("CoreAPITests", ["CoreTestHelpers", "TestHelpers"]),
+    tests("RaftSupervisorTests", ["RaftSupervisor", "CoreTestHelpers", "TestHelpers"]),
     tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
     tests("RaftMemoryTests", ["RaftMemory"]),
     tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),

@@ -2,6 +2,7 @@ import RaftClient
 import Testing
 
 @testable import RaftService
+@testable import RaftSupervisor
 
 @Suite("The facts that a node remembers for operators")
 struct ClusterMemoryTests {

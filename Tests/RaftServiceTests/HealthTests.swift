@@ -5,6 +5,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftService
+@testable import RaftSupervisor
 
 @Suite("Whether a node is ready")
 struct ReadinessTests {

@@ -33,7 +33,7 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     /// True if the node would serve, but its leader takes no commands from it for lack of a link (rule W9); else nil.
     package var isUnlinked: Bool?
     /// Whether the node serves, or lacks only the link for that. Either way, its state can be compared.
-    var keepsUp: Bool { standing.serves || isUnlinked == true }
+    package var keepsUp: Bool { standing.serves || isUnlinked == true }
 
     // MARK: The log
 

@@ -20,6 +20,9 @@ extension Raft {
     /// Begins a comparison or a scrub (rule C19), and does not wait for its entry. Only the leader does this.
     package func beginComparison(isScrub: Bool) { beginComparison(with: isScrub ? .scrub : .digest) }
 
+    /// Begins a comparison that also tests whether the digests are reproducible.
+    package func beginRetest() { beginComparison(with: .retest) }
+
     private func beginComparison(with request: SessionRequest) {
         host.mailbox.post(proposal: CallbackProposal<Void>(payload: [], session: request, isRemote: true) { _ in })
     }
@@ -46,21 +49,19 @@ extension Raft {
     /// Lets scrubs run at full speed, or throttles them again.
     package func setComparisonsUrgent(_ isUrgent: Bool) { driver.applyQueue.digests.setUrgent(isUrgent) }
 
-    /// Carries out a decision of ``AuditPolicy``, which it has made under the audit `previous`.
-    package func perform(_ action: AuditPolicy.Action, under previous: StateAudit) {
-        switch action {
-        case .record(let audit): proposeAudit(audit, replacing: previous)
-        case .compare: beginComparison(isScrub: true)
-        case .retest: beginComparison(with: .retest)
-        case .passProbation:
+    /// Lets this node serve although it runs another release than the established one.
+    /// - Parameter hasPassed: Whether it has agreed in a comparison, which also counts after a restart.
+    package func endProbation(hasPassed: Bool) {
+        if hasPassed {
             crashes.hasPassedProbation = true
-            host.mailbox.post(.probation { $0.end() })
-        case .endProbation: host.mailbox.post(.probation { $0.end() })
-        case .takeSnapshot: driver.submit(.snapshot(compacts: false) { _ in })
-        case .trustState:
-            crashes.hasInheritedState = false
-            host.mailbox.post(.probation { $0.hasInheritedState = false })
         }
+        host.mailbox.post(.probation { $0.end() })
+    }
+
+    /// Lets the state that this node has inherited from another executable count in comparisons.
+    package func trustInheritedState() {
+        crashes.hasInheritedState = false
+        host.mailbox.post(.probation { $0.hasInheritedState = false })
     }
 }
 

@@ -46,7 +46,7 @@ package struct IndexedDigest: Hashable, Codable, Sendable {
     package var progress: Int?
 
     /// Whether the computation has failed or was dropped, so that another attempt may have a result.
-    var wasAborted: Bool { digest == .replaced || microseconds != nil && digest.hash == nil }
+    package var wasAborted: Bool { digest == .replaced || microseconds != nil && digest.hash == nil }
 
     package init(index: LogIndex, digest: StateDigest, isScrub: Bool = false) {
         self.index = index

@@ -1,7 +1,7 @@
 import Dispatch
 public import RaftCore
 public import RaftMembership
-public import RaftService
+import RaftService
 
 /// The node that `withRaft` runs: a `RaftNode` with probes, and with the operations of a daemon.
 ///

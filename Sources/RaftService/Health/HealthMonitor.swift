@@ -1,4 +1,4 @@
-package import RaftClient
+import RaftClient
 package import RaftCore
 import RaftFiles
 import RaftMembership

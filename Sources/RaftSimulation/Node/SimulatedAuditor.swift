@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftSupervisor
 import RaftTesting
 
 /// The calls of a node that compare its state with others, for any state machine.

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftSupervisor
 
 /// The operator of phase 3, who follows the advice of the status. By inspection, it knows which states are correct.
 struct SimulatedOperator {

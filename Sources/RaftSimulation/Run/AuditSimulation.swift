@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftSupervisor
 import RaftTesting
 
 /// The cluster, clients and operator of the scripts in which states are compared. A subclass has the stories.

@@ -1,5 +1,6 @@
 package import RaftCore
 import RaftMembership
+import RaftSupervisor
 import RaftTesting
 
 /// A simulated run in which one command crashes or fails the state machines, and an operator skips it (rule C22).

@@ -1,3 +1,4 @@
+import RaftCore
 import RaftMembership
 
 /// The digests at one entry, as far as they are known. Late ones may still add to the result.

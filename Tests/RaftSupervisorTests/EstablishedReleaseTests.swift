@@ -3,6 +3,7 @@ import Testing
 
 @testable import CoreTestHelpers
 @testable import RaftCore
+@testable import RaftSupervisor
 
 @Suite("Comparing releases")
 struct EstablishedReleaseTests {

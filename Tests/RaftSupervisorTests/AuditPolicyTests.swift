@@ -3,6 +3,7 @@ import Testing
 
 @testable import CoreTestHelpers
 @testable import RaftCore
+@testable import RaftSupervisor
 
 @Suite("The decisions on diverged states")
 struct AuditPolicyTests {

@@ -2,6 +2,7 @@ import RaftMembership
 import Testing
 
 @testable import RaftCore
+@testable import RaftSupervisor
 
 /// The reports of a cluster whose node 1 leads, and records each decision at once.
 struct AuditedCluster {

@@ -1,13 +1,12 @@
-import RaftClient
 import RaftCore
-import RaftMembership
+package import RaftMembership
 import Synchronization
 
 /// Opens and closes a gateway as the readiness of the members changes (rule H6). Any thread may use it.
 ///
 /// Many clients use each address that takes a connection, so a member that cannot serve must send them away. But that
 /// helps only while another member serves. Without one, clients need this one for the status, stale reads and deletes.
-final class GatewayAvailability: Sendable {
+package final class GatewayAvailability: Sendable {
     private struct State {
         var isOpen = true
         /// The time since which the reports call for the opposite of `isOpen`.
@@ -21,19 +20,19 @@ final class GatewayAvailability: Sendable {
     private static let openingDelay = Duration.seconds(5)
 
     /// The name of the gateway.
-    let name: String
+    package let name: String
     private let state = Mutex(State())
 
-    init(name: String) { self.name = name }
+    package init(name: String) { self.name = name }
 
-    var isOpen: Bool { state.withLock { $0.isOpen } }
-    var highestPeerAppliedIndex: LogIndex { state.withLock { $0.highestPeerAppliedIndex } }
+    package var isOpen: Bool { state.withLock { $0.isOpen } }
+    package var highestPeerAppliedIndex: LogIndex { state.withLock { $0.highestPeerAppliedIndex } }
 
     /// Updates the decision, and returns whether it has changed.
     /// - Parameters:
     ///   - view: The node's own report, and the recent ones of the others.
     ///   - now: The time on any steady clock.
-    func record(_ view: ClusterView, at now: Duration) -> Bool {
+    package func record(_ view: ClusterView, at now: Duration) -> Bool {
         let isRemoved = view.own.status.role == .removed
         let otherServes = view.others.contains { $0.state == .ready && $0.openGateways?.contains(name) == true }
         let shouldBeOpen = !isRemoved && (view.own.state == .ready || !otherServes)

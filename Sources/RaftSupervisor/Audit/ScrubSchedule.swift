@@ -1,3 +1,4 @@
+import RaftCore
 import RaftMembership
 
 /// The decision when a leader begins a scrub (rule C19).

@@ -1,26 +1,37 @@
-import RaftClient
-import RaftCore
-import RaftMembership
+package import RaftCore
+package import RaftMembership
 
 /// Projects a node's standing onto its readiness probes, and puts the reason into words (rule H6).
-struct Readiness {
+package struct Readiness {
     /// One state of the node.
-    struct Sample {
+    package struct Sample {
         var status: RaftStatus
         /// The latest status of the other members.
-        var others: [RaftStatus] = []
+        package var others: [RaftStatus] = []
         /// The entry that the state machine applies, or must apply next; nil while it restores a snapshot.
         var currentEntry: LogIndex?
         var snapshot: RaftStatus.Transfer?
         var isDiskStalled = false
         var isStateCorrupt = false
-        var isStopping = false
+        package var isStopping = false
         /// Whether discovery finds only empty nodes.
-        var needsBootstrap = false
+        package var needsBootstrap = false
         /// The autopilot's bounds of the number of voters; nil if it is off.
-        var autopilotVoters: ClosedRange<Int>?
+        package var autopilotVoters: ClosedRange<Int>?
         /// The other members whose settings enable the autopilot.
-        var managed: [NodeID] = []
+        package var managed: [NodeID] = []
+
+        package init(
+            status: RaftStatus, others: [RaftStatus] = [], currentEntry: LogIndex? = nil,
+            snapshot: RaftStatus.Transfer? = nil, isDiskStalled: Bool = false, isStateCorrupt: Bool = false
+        ) {
+            self.status = status
+            self.others = others
+            self.currentEntry = currentEntry
+            self.snapshot = snapshot
+            self.isDiskStalled = isDiskStalled
+            self.isStateCorrupt = isStateCorrupt
+        }
     }
 
     /// A voter that has just stopped still has its standing, so a spare waits as long as a promotion (rule M13).
@@ -28,10 +39,10 @@ struct Readiness {
     /// The longest wait for a report on this node's address. Members that run without `RaftService` send none.
     private static let reportTime = Duration.seconds(5)
 
-    private(set) var state = MemberState.notMember
-    private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
+    package private(set) var state = MemberState.notMember
+    package private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
     /// The probe that passes only if the node is ready and can stand in for another voter.
-    private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
+    package private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
     /// The time at which the node was first ready.
     private var firstReady: Duration?
     /// Whether the node votes, and the change that gave it its vote is complete.
@@ -42,8 +53,10 @@ struct Readiness {
     /// the next host may be stopped. Afterwards, the failure of one member must not make the others unready.
     private var hasPassedAsVoter = false
 
+    package init() {}
+
     /// - Parameter now: The time on any steady clock.
-    mutating func record(_ sample: Sample, at now: Duration) {
+    package mutating func record(_ sample: Sample, at now: Duration) {
         let status = sample.status
         var reason: String
         (state, reason) = judge(sample)

@@ -95,7 +95,7 @@ package struct Deployment: Hashable, Codable, Sendable {
 
 extension ClusterView {
     /// Returns how a member runs, or last ran. One that has never reported is assumed to run like this node.
-    func deployment(of node: NodeID) -> Deployment {
+    package func deployment(of node: NodeID) -> Deployment {
         let known =
             if let report = ([own] + others).first(where: { $0.status.node == node }) {
                 report.deployment

@@ -1,3 +1,4 @@
+package import RaftCore
 package import RaftMembership
 
 /// The count of the members' digests at one entry, which decides which state is right (rules C16, H4, H7).

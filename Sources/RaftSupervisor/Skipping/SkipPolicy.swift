@@ -1,3 +1,4 @@
+package import RaftCore
 package import RaftMembership
 
 /// A leader's steps towards skipping an entry: the request, the promises of the members, and the decision (rule C22).

@@ -1,3 +1,4 @@
+import RaftCore
 package import RaftMembership
 
 /// The decisions on the members' states: when they are compared, which release is established, and which states are

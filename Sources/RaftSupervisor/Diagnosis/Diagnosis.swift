@@ -62,7 +62,7 @@ package struct Diagnosis: Sendable {
     package let namesakes: [Namesake]
 
     package var membership: Membership { authority.status.membership }
-    var assessment: Assessment { leader == nil ? Assessment() : authority.status.assessment }
+    package var assessment: Assessment { leader == nil ? Assessment() : authority.status.assessment }
 
     /// - Parameter endpoints: The status of further nodes that an operator takes for members of this cluster.
     package init(_ view: ClusterView, endpoints: [RaftStatus] = []) {

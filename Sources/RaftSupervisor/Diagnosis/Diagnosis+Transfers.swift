@@ -1,10 +1,10 @@
-import RaftCore
+package import RaftCore
 import RaftMembership
 
 // The progress of a member that gets a snapshot, and the advice when its transfers are aborted (rule S13).
 extension Diagnosis {
     /// Returns the snapshot that a member is getting; nil if there is none. Only the leader knows its rate.
-    func transfer(to row: Row) -> RaftStatus.Transfer? {
+    package func transfer(to row: Row) -> RaftStatus.Transfer? {
         guard let peer = peer(row) else { return row.report?.snapshot }
         // A member is not notified of an abort, and keeps its partial file.
         return peer.snapshot ?? (peer.abortedTransfers == nil ? row.report?.snapshot : nil)

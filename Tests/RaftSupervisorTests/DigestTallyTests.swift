@@ -3,6 +3,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftCore
+@testable import RaftSupervisor
 
 /// Enumerates all clusters of one to five voters with one corrupt node or one bad release.
 @Suite("Which state is right")

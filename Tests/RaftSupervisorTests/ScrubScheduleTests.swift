@@ -2,6 +2,7 @@ import RaftMembership
 import Testing
 
 @testable import RaftCore
+@testable import RaftSupervisor
 
 @Suite("The schedule of scrubs")
 struct ScrubScheduleTests {

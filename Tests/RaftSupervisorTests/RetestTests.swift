@@ -5,6 +5,7 @@ import Testing
 
 @testable import CoreTestHelpers
 @testable import RaftCore
+@testable import RaftSupervisor
 
 @Suite("Retesting a mismatch")
 struct RetestTests {

@@ -1,3 +1,4 @@
+package import RaftCore
 package import RaftMembership
 
 /// The reason why a member's digest does not count in a comparison (rules C16, H7).

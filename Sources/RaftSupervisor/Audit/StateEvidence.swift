@@ -1,3 +1,4 @@
+package import RaftCore
 package import RaftMembership
 
 /// The part of a member's report that concerns its state.
