@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Checks that each module imports only its dependencies in Package.swift. The compiler does not check this reliably.
-Also checks the borders inside RaftCore and raftctl, the door to the operating system, and the number of products.
+Also checks the borders inside RaftCore and raftctl, the purity of RaftSupervisor,
+the door to the operating system, and the number of products.
 
 Prints each forbidden import or name as FILE:LINE, and exits with 1 if there is one.
 """
@@ -115,6 +116,13 @@ def check_engine():
             lambda m, file: m[2] in changing and (m[1] or callers.get(m[2]) != file.parts[2]))
 
 
+def check_supervisor():
+    """Checks that the supervisor has no clock, thread or file, so that the simulator can run it."""
+    refuse("Sources/RaftSupervisor", IMPORT, lambda m, _: m[1] in SYSTEM and f"RaftSupervisor must not import {m[1]}")
+    impure = r"\b(?:async|await|Task|\w*Clock|random|shuffled?|randomElement|SystemRandomNumberGenerator)\b"
+    refuse("Sources/RaftSupervisor", impure, lambda m, _: f"the supervisor must not use {m[0]}: return an effect to its runner")
+
+
 def check_raftctl(plugins):
     """Checks that the commands for any cluster know no plugin."""
     refuse("Sources/raftctl", IMPORT, lambda m, file: m[1] in plugins and file.parts[2] not in {"KeyValue", "SQL"}
@@ -129,6 +137,7 @@ for target in manifest["targets"]:
 check_door()
 check_core()
 check_engine()
+check_supervisor()
 check_raftctl({target["name"] for target in manifest["targets"] if (target.get("path") or "").startswith("Plugins/")})
 if (count := len(manifest["products"])) > MOST_PRODUCTS:
     failures.append(f"Package.swift: {count} products, but at most {MOST_PRODUCTS} are allowed: add the module to one of them")

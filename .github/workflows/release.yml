@@ -74,7 +74,14 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make sim SEEDS=500 2>&1 | tee seeds.log
         shell: bash # sets pipefail
-        timeout-minutes: 300
+        timeout-minutes: 200
+      - name: 10,000 short seeds
+        if: ${{ !cancelled() }}
+        run: |
+          first=$(date +%s%3N)
+          .build-prove/release/raft-check simulate --short --keep-going --seeds "$first..$((first + 9999))" 2>&1 | tee -a seeds.log
+        shell: bash
+        timeout-minutes: 100
       - name: Keep the failing seeds, with the commands that replay them
         if: failure()
         uses: actions/upload-artifact@v4

@@ -226,3 +226,10 @@ package struct MembershipError: Error, Hashable, Sendable, CustomStringConvertib
         MembershipError(description: "voter \(id) is not among the members")
     }
 }
+
+extension Membership {
+    /// Returns whether a node was a member, and is none any more.
+    package func hasRemoved(_ id: NodeID) -> Bool {
+        slot(of: id) == nil && highestIncarnations.contains { $0.id == id }
+    }
+}

@@ -48,7 +48,8 @@ package struct Founders: Sendable {
     /// Bootstraps a cluster because an operator asks for it.
     /// - Parameter named: The members that the operator has named; empty for those of the settings.
     /// - Returns: The identity of the new cluster, or of the one that this node is a member of already.
-    func bootstrap(_ raft: Raft<some StateMachine>, named: [NodeID: String] = [:]) async throws(RaftError) -> ClusterID
+    func bootstrap(_ raft: Raft<some StateMachine>, with supervisor: SupervisorRunner, named: [NodeID: String] = [:])
+        async throws(RaftError) -> ClusterID
     {
         let status = await raft.status()
         let isFormed = !status.membership.isEmpty && status.pendingRestore == nil
@@ -58,7 +59,12 @@ package struct Founders: Sendable {
             throw RaftError(.formation, "node \(raft.host.node) uses discovery: bootstrap it without naming members")
         }
         if let cluster = status.cluster, isFormed { return cluster }
-        if let discoverer { return try await discoverer.bootstrap(raft) }
+        if let discoverer {
+            if let problem = discoverer.problem(of: raft) { throw problem }
+            let reply = try await supervisor.call(.bootstrap)
+            guard case .formed(let cluster) = reply else { preconditionFailure("a bootstrap names its cluster") }
+            return cluster
+        }
         guard let members, let lowest = members.keys.min() else {
             throw RaftError(
                 .formation, "the settings of node \(status.node) list no members: name each with --member ID=ADDRESS")

@@ -16,6 +16,7 @@ public final class RaftService<Machine: StateMachine>: Service {
     let raft: Raft<Machine>
     /// The server for remote clients. A node without an address needs it too: other members relay requests to it.
     package let clients: ClientServer
+    package let supervisor: SupervisorRunner
     package let metrics: NodeMetrics
     private let founders: Founders
     private let admin: String?
@@ -79,19 +80,20 @@ public final class RaftService<Machine: StateMachine>: Service {
         admin = serving.admin
         transferTimeout = Mutex(options.transferTimeout)
         founders.discoverer?.prepare(raft)
-        metrics = NodeMetrics(raft: raft, tracer: raft.tracer, certificates: serving.certificates)
-        if let voters = founders.discoverer?.autopilot?.voters { metrics.health.setAutopilot(voters: voters) }
+        supervisor = SupervisorRunner(raft, discoverer: founders.discoverer)
+        if let certificates = serving.certificates { supervisor.reportExpiry(of: certificates) }
+        metrics = NodeMetrics(raft: raft, tracer: raft.tracer, supervisor: supervisor)
         if founders.bootstrapsAtStart, let members = founders.members, members[raft.host.node] != nil {
             // The services of a group start at the same time, so another one may call the node before `run` does.
             raft.expectFormation()
-            metrics.health.setFounders(members.keys.sorted())
+            supervisor.setFounders(members.keys.sorted())
         }
         // The server shares the driver's event loop, so that a request does not change threads.
         let transport = raft.host.transport as? ChannelTransport
         clients = ClientServer(
             raft: raft, eventLoop: transport?.eventLoop ?? MultiThreadedEventLoopGroup.singleton.next(),
             tracer: raft.tracer.scoped(to: "clients"), limits: serving.limits, certificates: serving.certificates,
-            json: serving.json, metrics: metrics, founders: founders)
+            json: serving.json, metrics: metrics, supervisor: supervisor, founders: founders)
         if let transport {
             clients.relay(over: transport, electionTimeout: raft.options.electionTimeout.upperBound)
         }
@@ -99,7 +101,9 @@ public final class RaftService<Machine: StateMachine>: Service {
 
     /// Creates the cluster, as `raftctl bootstrap` does.
     @discardableResult
-    package func bootstrap() async throws(RaftError) -> ClusterID { try await founders.bootstrap(raft) }
+    package func bootstrap() async throws(RaftError) -> ClusterID {
+        try await founders.bootstrap(raft, with: supervisor)
+    }
 
     // MARK: Probes
 
@@ -107,20 +111,20 @@ public final class RaftService<Machine: StateMachine>: Service {
     ///
     /// The node is ready while its `Standing` says that it serves, and also while all members lag behind one long
     /// command. Reading this property never blocks. The answer is at most about a second old.
-    public var readiness: RaftProbe { metrics.health.readiness }
+    public var readiness: RaftProbe { supervisor.readiness }
 
     /// Whether the next host may be replaced, and why: the answer of `raftd` to `GET /readyz?voter`.
     ///
     /// The node must be ready, store, vote, and reach the other voters. With the autopilot, a learner passes too while
     /// the cluster has its upper bound of voters and all of them store. Reading this property never blocks.
-    public var voterReadiness: RaftProbe { metrics.health.readiness(asVoter: true) }
+    public var voterReadiness: RaftProbe { supervisor.readiness(asVoter: true) }
 
     /// Whether the node is alive, and why: the answer of `raftd` to `GET /livez`.
     ///
     /// It fails if the event loop, the storage or the state machine has hung for 30 seconds, so that a restart may
     /// help. Quorum loss, a full disk, a long restore, or a command that is slow on all members does not make it fail.
     /// Reading this property never blocks.
-    public var liveness: RaftProbe { metrics.health.liveness }
+    public var liveness: RaftProbe { supervisor.liveness }
 
     // MARK: Running
 
@@ -149,7 +153,7 @@ public final class RaftService<Machine: StateMachine>: Service {
             }
             group.addTask { await self.founders.bootstrapAtStart(self.raft).map { .failed($0) } }
             // A stopping leader needs its autopilot for the handover, also if this task is cancelled (rule M15).
-            let manager = founders.discoverer.map { discoverer in Task { await self.manageMembers(with: discoverer) } }
+            let manager = founders.discoverer.map { _ in Task { await self.supervisor.manageMembers() } }
             group.addTask {
                 await manager?.value
                 return nil
@@ -171,23 +175,11 @@ public final class RaftService<Machine: StateMachine>: Service {
         }
     }
 
-    /// Runs discovery, and the autopilot if it is on, until the task is cancelled.
-    private func manageMembers(with discoverer: Discoverer) async {
-        await withTaskGroup { [raft, health = metrics.health] group in
-            if let options = discoverer.autopilot {
-                group.addTask {
-                    await AutopilotLoop(raft: raft, options: options, discoverer: discoverer, health: health).run()
-                }
-            }
-            await discoverer.run(raft, health: health)
-        }
-    }
-
     private func stop(_ end: End, _ willStop: ((any Error)?) -> Void, cancelling manager: Task<Void, Never>? = nil)
         async throws
     {
         willStop(end.failure)
-        metrics.health.announceShutdown()
+        supervisor.announceShutdown()
         if end.canTransferLeadership { await transferBeforeShutdown() }
         manager?.cancel()
         await shutdown()
@@ -198,7 +190,7 @@ public final class RaftService<Machine: StateMachine>: Service {
     /// calls have no effect.
     package func shutdown() async {
         await clients.shutdown()
-        metrics.health.stop()
+        supervisor.stop()
         await raft.shutdown()
     }
 

@@ -178,8 +178,10 @@ struct ClientStreamTests {
         for id in 1...3 as ClosedRange<UInt64> {
             let node = try await Raft.start(
                 Tape(), as: NodeID(id), storage: .memory, transport: .memory("\(id)", on: network), tracer: .silent)
+            let supervisor = SupervisorRunner(node)
+            let metrics = NodeMetrics(raft: node, tracer: .silent, supervisor: supervisor)
             let server = ClientServer(
-                service: RaftClientService(raft: node, metrics: NodeMetrics(raft: node, tracer: .silent)),
+                service: RaftClientService(raft: node, metrics: metrics, supervisor: supervisor),
                 eventLoop: MultiThreadedEventLoopGroup.singleton.next(), tracer: .silent, limits: ClientLimits())
             addresses += try await server.start(listening: [FakeNode.freeAddress()])
             nodes.append(node)

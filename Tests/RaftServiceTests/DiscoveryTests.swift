@@ -4,6 +4,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftService
+@testable import RaftSupervisor
 
 @Suite("The consequences of a round of discovery")
 struct DiscoveryFindingsTests {
@@ -181,7 +182,7 @@ struct AutopilotServiceTests {
 
         func says(_ text: String) async throws -> Bool {
             try await eventually { [service] in
-                try await Diagnosis(service.metrics.health.survey()).problems.contains { $0.message.contains(text) }
+                try await Diagnosis(service.supervisor.survey()).problems.contains { $0.message.contains(text) }
             }
         }
     }

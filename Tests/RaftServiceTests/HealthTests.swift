@@ -265,7 +265,7 @@ struct ProbeTests {
         final class Gateway: Sendable { let isOpen = Atomic(true) }
         let raft = try await start()
         try await raft.bootstrap([1: directory.socket("1")])
-        let monitor = HealthMonitor(raft)
+        let monitor = SupervisorRunner(raft)
         let gateway = Gateway()
         monitor.addGateway("a") { _, _ in true }
         monitor.addGateway("b") { _, _ in gateway.isOpen.load(ordering: .relaxed) }
@@ -292,10 +292,10 @@ struct ProbeTests {
         let raft = try await start()
         let clock = Clock()
         try await raft.bootstrap([1: directory.socket("1")])
-        let monitor = HealthMonitor(raft) { .seconds(clock.seconds.load(ordering: .relaxed)) }
+        let monitor = SupervisorRunner(raft) { .seconds(clock.seconds.load(ordering: .relaxed)) }
         @Sendable func probes(after seconds: Int) -> [Bool] {
             clock.seconds.add(seconds, ordering: .relaxed)
-            monitor.survey { _ in }
+            monitor.beginSurvey()
             monitor.progress.ping()
             return [monitor.readiness.isPassing, monitor.liveness.isPassing]
         }

@@ -89,17 +89,18 @@ struct NodeProblemsTests {
             tracer: .silent)
         try await raft.bootstrap([1: "memory:1"])
         try await raft.wait(for: .role(.leader))
-        let metrics = NodeMetrics(raft: raft, tracer: .silent)
+        let supervisor = SupervisorRunner(raft)
+        let metrics = NodeMetrics(raft: raft, tracer: .silent, supervisor: supervisor)
         for (level, count) in [(101, 1), (7, 0)] {
             _ = try await raft.propose(level)
             #expect(
-                try await eventually { try await metrics.health.survey().own.gauges.first?.value == UInt64(level) })
-            let problems = try await metrics.health.survey().own.problems.filter { $0.source == .stateMachine }
+                try await eventually { try await supervisor.survey().own.gauges.first?.value == UInt64(level) })
+            let problems = try await supervisor.survey().own.problems.filter { $0.source == .stateMachine }
             #expect(problems.count == count)
             let text = await metrics.texts.get()
             #expect(text.contains(#"raft_problems{source="stateMachine",severity="critical"} \#(count)"#))
         }
-        metrics.health.stop()
+        supervisor.stop()
         await raft.shutdown()
     }
 }

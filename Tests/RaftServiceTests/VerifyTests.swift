@@ -9,6 +9,7 @@ import Testing
 @testable import ClientTestHelpers
 @testable import RaftCore
 @testable import RaftService
+@testable import RaftSupervisor
 @testable import raftctl
 
 /// A state machine with the usual mistake: it stores the time of its own host.
@@ -320,7 +321,9 @@ struct VerifyTests {
             var chosen = MemberReport(await trio[3].status(), state: .ready)
             change(&chosen.status)
             let view = ClusterView(own: own, others: [chosen])
-            let error = await #expect(throws: RaftError.self) { try await trio[1].keepState(of: 3, in: view) }
+            let error = #expect(throws: RaftError.self) {
+                try StateKeeping(node: 3).plan(on: view, at: .init(steady: .zero, ofDay: 0))
+            }
             #expect(error?.message.contains(reason) == true)
         }
         await trio.stop()
@@ -349,7 +352,7 @@ struct VerifyTests {
     @Test("No state is deleted that was set aside while none had a majority (H4)")
     func pruning() {
         let names = ["9", "10-undecided", "11", "100"].map { "diverged-\($0).backup" }
-        #expect(StateAuditor.obsoleteFiles(among: names) == ["diverged-11.backup"])
+        #expect(DivergedStates.obsoleteFiles(among: names) == ["diverged-11.backup"])
     }
 
     @Test("A member knows the times of a comparison, and of another member's snapshot and complete backup", .slow)

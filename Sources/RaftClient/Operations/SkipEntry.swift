@@ -3,14 +3,6 @@ package import RaftMembership
 
 /// Records that the command of an entry is refused without being run (rule C22).
 package struct SkipEntry: OperatorCall {
-    package enum Goal: String, Codable, Sendable {
-        case skip
-        /// Only collect the promises of the members.
-        case prepare
-        /// Release the members from their promises.
-        case cancel
-    }
-
     package struct Reply: Codable {
         /// The members whose state machines resume only after a restart.
         package var needRestart: [NodeID]
@@ -22,11 +14,11 @@ package struct SkipEntry: OperatorCall {
     package static let policy = CallPolicy(role: .operate, target: .leader, isChange: true)
 
     package var index: LogIndex
-    package var goal: Goal
+    package var goal: SkipGoal
     /// Whether to skip the entry although it may have been acknowledged.
     package var acceptsLoss: Bool
 
-    package init(_ index: LogIndex, goal: Goal = .skip, acceptsLoss: Bool = false) {
+    package init(_ index: LogIndex, goal: SkipGoal = .skip, acceptsLoss: Bool = false) {
         self.index = index
         self.goal = goal
         self.acceptsLoss = acceptsLoss

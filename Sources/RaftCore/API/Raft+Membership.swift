@@ -43,12 +43,9 @@ extension Raft {
         host.mailbox.post(.input(.joinableClusterChanged(cluster)))
     }
 
-    /// Returns the input of the autopilot's policy; nil unless this node leads.
-    package func leaderView() async -> LeaderView? {
-        await withCheckedContinuation { continuation in leaderView { continuation.resume(returning: $0) } }
-    }
-
-    /// Callback variant of ``leaderView()``. The callback runs on the driver's queue and must not block.
+    /// Calls back with the input of the autopilot's policy; with nil unless this node leads.
+    ///
+    /// The callback runs on the driver's queue and must not block.
     package func leaderView(completion: @escaping @Sendable (LeaderView?) -> Void) {
         host.mailbox.post(.leaderView(completion))
     }

@@ -198,10 +198,10 @@ public final class Raft<Machine: StateMachine>: Sendable {
             await withCheckedContinuation { continuation in
                 driver.submit(call { continuation.resume(returning: $0) }, as: id)
                 // The handler of a task that was cancelled before has run already.
-                if Task.isCancelled { host.mailbox.post(.input(.callGivenUp(id))) }
+                if Task.isCancelled { giveUp(id) }
             }
         } onCancel: {
-            host.mailbox.post(.input(.callGivenUp(id)))
+            giveUp(id)
         }.get()
     }
 
@@ -212,6 +212,23 @@ public final class Raft<Machine: StateMachine>: Sendable {
     ) {
         driver.submit(.bootstrap(members, completion))
     }
+
+    /// Starts a cluster of this node alone, or completes its restore. The callback runs on the driver's queue.
+    package func bootstrap(
+        aloneAt address: String, as id: CallID, completion: @escaping AdminCall.Completion<ClusterID>
+    ) {
+        expectFormation()
+        let call = AdminCall.bootstrap([host.node: [address]]) { result in
+            if case .failure(let error) = result, error.outcome == .rejected {
+                self.formation.setDeadline(nil)
+            }
+            completion(result)
+        }
+        driver.submit(call, as: id)
+    }
+
+    /// Cancels a membership change or a bootstrap, as far as that is still possible.
+    package func giveUp(_ id: CallID) { host.mailbox.post(.input(.callGivenUp(id))) }
 
     /// Names more addresses at which this node looks for members that it cannot reach at their recorded addresses. The
     /// leader records the ones that work.

@@ -422,3 +422,13 @@ extension KeyedDecodingContainer {
         try decodeIfPresent(UInt64.self, forKey: key).map { $0 == .max ? RaftStatus.endlessLease : .nanoseconds($0) }
     }
 }
+
+extension RaftStatus {
+    /// The error that sends a client from this node to the leader.
+    package var notLeaderError: RaftError {
+        guard let leader, leader.id != node else {
+            return RaftError(.notLeader, "no leader is known at the moment: retry")
+        }
+        return RaftError(.notLeader, "node \(leader.id) leads: ask it", leader: leader)
+    }
+}

@@ -2,7 +2,7 @@ import RaftMembership
 
 /// Keeps a node from serving until its release has been compared with the established one (rule H7).
 ///
-/// ``AuditPolicy`` decides when the probation ends. A process has at most one, and none if an earlier
+/// `AuditPolicy` decides when the probation ends. A process has at most one, and none if an earlier
 /// process of its executable has passed: a reference that crashes in a loop could keep it waiting for ever.
 struct Probation: Sendable {
     /// A checksum of this node's executable; nil if it is unknown, and then there is no probation.

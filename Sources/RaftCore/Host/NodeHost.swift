@@ -90,9 +90,7 @@ package final class NodeHost: @unchecked Sendable {
 
     /// Passes on a report, unless its sender was removed (rule N3). A sender that is unknown may be a new member.
     private func pass(_ report: [UInt8], from sender: NodeID, _ membership: Membership) {
-        let wasRemoved =
-            membership.slot(of: sender) == nil && membership.highestIncarnations.contains { $0.id == sender }
-        if !wasRemoved { reportReceiver?(sender, report) }
+        if !membership.hasRemoved(sender) { reportReceiver?(sender, report) }
     }
 
     /// Does the periodic work of storage, and updates what handshakes show. A new term must be durable first.

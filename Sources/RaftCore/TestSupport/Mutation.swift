@@ -56,6 +56,9 @@ package enum Mutation: String, CaseIterable, Sendable {
     case promoteBesideSilent, swapRespondingVoter, removeBelowMinimum, promoteUnhealthy, promoteReturned
     case promoteUnlinked, keepUnfitVoter, demoteForSharedFault, lowerTolerance, keepCrowdedZone, forgetReadReplica
     case serveBelowMinimum, joinUndiscovered, bootstrapBesideCluster, joinBesideRival, joinByReusedAddress
+    // The supervisor.
+    case readyWithoutServing, failIdleLiveness, surveyWithoutTimeout, keepWithoutCompaction, neverAllowRepair
+    case stopAutopilotAfterFailure
     // Versions.
     case proposeTooEarly, raiseVersionEarly
     // Snapshots.

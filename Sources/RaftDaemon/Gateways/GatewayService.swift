@@ -12,7 +12,7 @@ struct GatewayService: Service {
     let node: DaemonNode
 
     private var name: String { availability.name }
-    private var health: HealthMonitor { node.metrics.health }
+    private var supervisor: SupervisorRunner { node.service.supervisor }
 
     /// - Throws: `DaemonError` if the gateway stops before it is asked to.
     func run() async throws {
@@ -22,8 +22,8 @@ struct GatewayService: Service {
             // The node has stopped, or the daemon is stopping already.
             return
         }
-        health.addGateway(name) { updateAvailability(with: $0, at: $1) }
-        defer { health.removeGateway(name) }
+        supervisor.addGateway(name) { updateAvailability(with: $0, at: $1) }
+        defer { supervisor.removeGateway(name) }
         async let _ = surveyWhenRemoved()
         var configuration = ServiceGroupConfiguration(
             services: [.init(service: service, successTerminationBehavior: .ignore)],
@@ -35,7 +35,7 @@ struct GatewayService: Service {
                 try await ServiceGroup(configuration: configuration).run()
             } onGracefulShutdown: {
                 // The node still serves during the drain, but this gateway accepts no further client.
-                health.removeGateway(name)
+                supervisor.removeGateway(name)
             }
         } catch {
             reason = "\(error)"
@@ -54,7 +54,7 @@ struct GatewayService: Service {
             let reason = view.own.state == .ready ? "this node serves" : "no other member serves"
             node.tracer.notice(.gatewayOpened, "gateway \(name) is open again: \(reason)", fields: [.reason(reason)])
         } else {
-            let reason = health.readiness.reason
+            let reason = supervisor.readiness.reason
             node.tracer.warning(
                 .gatewayClosed, "gateway \(name) is closed, so that its clients use other members: \(reason)",
                 fields: [.reason(reason)])
@@ -65,6 +65,6 @@ struct GatewayService: Service {
     /// Closes the gateway of a removed node before the next regular survey. Clients would hear meanwhile that there is
     /// no leader, and some give up their leases then.
     private func surveyWhenRemoved() async {
-        for await leadership in node.raft.leadership where leadership.role == .removed { health.survey { _ in } }
+        for await leadership in node.raft.leadership where leadership.role == .removed { supervisor.beginSurvey() }
     }
 }

@@ -19,9 +19,9 @@ struct MetricsSource: Sendable {
 extension MetricsSource {
     init<Machine>(_ service: RaftService<Machine>, of raft: Raft<Machine>, gateways: [any MonitoredGateway]) {
         let document = ClusterDocument()
-        service.metrics.health.observe { document.record($0) }
+        service.supervisor.observe { document.record($0) }
         self.init(
-            liveness: { service.liveness }, readiness: { service.metrics.health.readiness(asVoter: $0) },
+            liveness: { service.liveness }, readiness: { service.supervisor.readiness(asVoter: $0) },
             metrics: { service.metrics.reports.get($0) }, cluster: { document.text },
             rejection: { raft.rejection(ofClient: $0) }, gateways: gateways)
     }

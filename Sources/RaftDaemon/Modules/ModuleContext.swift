@@ -27,6 +27,8 @@ public struct ModuleContext: Sendable {
     var meters: GatewayMeters?
     /// The metrics of the node; nil for modules other than gateways.
     var metrics: NodeMetrics?
+    /// The supervisor of the node; nil for modules other than gateways.
+    var supervisor: SupervisorRunner?
     /// The discovery of the node; nil without one, and for modules other than gateways.
     var discoverer: Discoverer?
     package let configuration: NodeSettings
@@ -85,7 +87,7 @@ public struct ModuleContext: Sendable {
     /// Whether the node passes `/readyz`: the answer for a gateway's own health check.
     ///
     /// Unlike ``gatewayIsOpen``, it is also false if no other member serves. Always false for other modules.
-    public var nodeIsReady: Bool { metrics?.health.readiness.isPassing ?? false }
+    public var nodeIsReady: Bool { supervisor?.readiness.isPassing ?? false }
     /// The highest index that another member has applied, as of about a second ago.
     ///
     /// With it, a gateway can tell whether a request waits for this node or for the whole cluster. Zero if no other

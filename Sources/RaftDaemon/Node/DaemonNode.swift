@@ -49,7 +49,7 @@ package final class DaemonNode: Service {
         self.servers = servers
         self.reporter = reporter
         self.threads = threads
-        service.metrics.health.setGatewayProblems { [gateways = servers.gateways] in gateways.problems }
+        service.supervisor.setGatewayProblems { [gateways = servers.gateways] in gateways.problems }
     }
 
     var metrics: NodeMetrics { service.metrics }
@@ -139,18 +139,19 @@ package final class DaemonNode: Service {
         if configuration.settings.isSet("transport.advertise") { addresses[configuration.id] = configuration.advertise }
         raft.setMemberAddresses(addresses)
         let raftService = makeService(of: raft, machine: machineModule, discoverer: discoverer, context: context)
-        raftService.metrics.health.setDeployment(Deployment(context, registry))
+        raftService.supervisor.setDeployment(Deployment(context, registry))
         do {
             if servers.metrics == nil { servers.metrics = try await listenForMetrics(context, threads: threads) }
             try await raftService.clients.start(
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
             context.metrics = raftService.metrics
+            context.supervisor = raftService.supervisor
             context.discoverer = discoverer
             try await servers.gateways.open(
                 for: raft, context, registry: registry, clients: raftService.clients, inherited: inherited.gateways)
             servers.metrics?.serve(MetricsSource(raftService, of: raft, gateways: servers.gateways.monitored))
             servers.gateways.publishMetrics(in: raftService.metrics)
-            for each in context.gatewayCertificates.values { raftService.metrics.reportExpiry(of: each) }
+            for each in context.gatewayCertificates.values { raftService.supervisor.reportExpiry(of: each) }
             if !registry.isEmbedded { raftService.metrics.addSource { $0.addProcess() } }
             return DaemonNode(
                 context, raft: raft, service: raftService, servers: servers, reporter: reporter, threads: threads)
@@ -229,7 +230,7 @@ package final class DaemonNode: Service {
     /// Runs until the node is shut down or stops itself.
     /// - Throws: `RaftError` if the node stopped itself.
     package func run() async throws {
-        async let _ = reporter.reportWhenServing(raft, health: metrics.health)
+        async let _ = reporter.reportWhenServing(raft, supervisor: service.supervisor)
         async let _ = compareMembers()
         do {
             try await service.run(willStop: reporter.stop)

@@ -28,10 +28,11 @@ package final class ClientServer: Sendable {
     convenience init(
         raft: Raft<some StateMachine>, eventLoop: any EventLoop, tracer: RaftTracer, limits: ClientLimits,
         certificates: Certificates? = nil, json: JSONTranslator?, metrics: NodeMetrics,
-        founders: Founders = Founders()
+        supervisor: SupervisorRunner, founders: Founders = Founders()
     ) {
         self.init(
-            service: RaftClientService(raft: raft, json: json, metrics: metrics, founders: founders),
+            service: RaftClientService(
+                raft: raft, json: json, metrics: metrics, supervisor: supervisor, founders: founders),
             eventLoop: eventLoop, tracer: tracer, limits: limits, certificates: certificates,
             admit: { raft.rejection(ofClient: $0) }, tally: metrics.clients)
     }

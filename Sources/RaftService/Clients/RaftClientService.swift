@@ -14,12 +14,17 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     private let json: JSONTranslator?
     private let backups: OfferedBackups<Machine>
     let reports: NodeMetrics
+    let supervisor: SupervisorRunner
     let founders: Founders
     private let queries: QueryRunner
     /// The thread that decodes large commands. It does nothing else, so that no command waits for a query.
     private let decoder = WorkerThread(name: "raft-commands")
 
-    init(raft: Raft<Machine>, json: JSONTranslator? = nil, metrics: NodeMetrics, founders: Founders = Founders()) {
+    init(
+        raft: Raft<Machine>, json: JSONTranslator? = nil, metrics: NodeMetrics, supervisor: SupervisorRunner,
+        founders: Founders = Founders()
+    ) {
+        self.supervisor = supervisor
         self.founders = founders
         self.raft = raft
         calls = EncodedCalls(raft)

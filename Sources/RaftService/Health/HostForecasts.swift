@@ -6,22 +6,22 @@ import RaftPlatform
 /// The warnings of a node that works now, but may not for long: of its certificates, syncs, descriptors and disk.
 struct HostForecasts {
     private var syncs: SlowSyncs
-    private let certificates: @Sendable () -> [Certificates]
     private let replacementShortfall: @Sendable (DiskSpace) -> UInt64
 
-    init(of raft: Raft<some StateMachine>, certificates: @escaping @Sendable () -> [Certificates]) {
+    init(of raft: Raft<some StateMachine>) {
         syncs = SlowSyncs(electionTimeout: raft.options.electionTimeout.lowerBound)
-        self.certificates = certificates
         replacementShortfall = { raft.replacementShortfall(on: $0) }
     }
 
     /// Returns the present warnings. It touches no file, because the disk may hang.
     /// - Parameter disk: The last measurement of the disk of the data directory.
-    mutating func problems(_ metrics: RaftMetrics, disk: DiskSpace?, at now: Duration) -> [RaftProblem] {
+    mutating func problems(_ metrics: RaftMetrics, certificates: [Certificates], disk: DiskSpace?, at now: Duration)
+        -> [RaftProblem]
+    {
         syncs.record(metrics.storageCommit, bytes: metrics.batchBytes.sum, at: now)
         let descriptors = Self.descriptorProblem(limit: sysconf(Int32(_SC_OPEN_MAX))) { fcntl($0, F_GETFD) >= 0 }
         return [
-            certificates().compactMap(\.expiryProblem).first, syncs.problem, descriptors,
+            certificates.compactMap(\.expiryProblem).first, syncs.problem, descriptors,
             disk.flatMap { Self.sizeProblem(shortfall: replacementShortfall($0)) },
         ].compactMap { $0 }
     }

@@ -1,7 +1,7 @@
 import RaftClient
 package import RaftCore
 import RaftMembership
-package import RaftNetwork
+import RaftNetwork
 import RaftPlatform
 import RaftTracing
 import Synchronization
@@ -14,25 +14,21 @@ package final class NodeMetrics: Sendable {
 
     private final class Sources: Sendable {
         let all = Mutex<[Source]>([])
-        let certificates = Mutex<[Certificates]>([])
     }
 
     private let sources: Sources
     let clients: ClientCounters
     let entries = OfferedEntries()
-    let archive: ArchiveProgress
     package let reports: SharedReport<RaftMetrics, MetricReport>
     /// The metrics in the text format of Prometheus.
     package let texts: SharedReport<MetricReport, String>
     /// The node's status for clients.
     let status: SharedReport<RaftStatus, RaftStatus>
-    package let health: HealthMonitor
 
-    init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
+    init(raft: Raft<some StateMachine>, tracer: RaftTracer, supervisor: SupervisorRunner) {
         let worker = WorkerThread(name: "raft-reports")
-        let archive = ArchiveProgress()
+        let archive = supervisor.archive
         let sources = Sources()
-        let health = HealthMonitor(raft, archive: archive, certificates: { sources.certificates.withLock { $0 } })
         let clients = ClientCounters()
         // The start time, in seconds since 1970.
         let started = Double(WallClock.nanoseconds() / 1_000_000) / 1000
@@ -49,26 +45,18 @@ package final class NodeMetrics: Sendable {
                 for add in sources.all.withLock({ $0 }) { add(&report) }
                 if let dropped = tracer.droppedRecords { report.add(.traceRecordsDropped, UInt64(max(0, dropped))) }
                 if let dropped = tracer.droppedSpans { report.add(.spansDropped, UInt64(max(0, dropped))) }
-                if let left = sources.certificates.withLock({ $0 }).map(\.timeToExpiry).min() {
+                if let left = supervisor.certificates.map(\.timeToExpiry).min() {
                     report.add(.certificateExpiry, .real(left / .seconds(1)))
                 }
-                report.add(problems: health.problems)
+                report.add(problems: supervisor.problems)
                 return report
             })
         self.sources = sources
         self.clients = clients
-        self.archive = archive
         self.reports = reports
         texts = SharedReport(
             on: worker, ask: { reports.get($0) }, make: { PrometheusText.render($0) })
         status = SharedReport(on: worker, ask: { raft.status(completion: $0) }, make: { $0 })
-        self.health = health
-        if let certificates { reportExpiry(of: certificates) }
-    }
-
-    /// Includes certificates in the metric of the earliest expiry, and in the warning of it.
-    package func reportExpiry(of certificates: Certificates) {
-        sources.certificates.withLock { $0.append(certificates) }
     }
 
     /// Adds more metrics to each later report. `source` runs on the thread of the reports.

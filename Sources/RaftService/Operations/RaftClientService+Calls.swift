@@ -8,15 +8,17 @@ extension RaftClientService {
         calls.serve(GetStatus.self) { _ in await self.reports.status.get() }
         calls.serve(GetMembers.self) { _ in await self.reports.status.get().membership }
         calls.serve(GetMetrics.self) { _ in await self.reports.texts.get() }
-        calls.serve(GetClusterView.self) { _ in try await self.reports.health.survey() }
-        calls.serve(Bootstrap.self) { try await self.founders.bootstrap(self.raft, named: $0.addresses) }
+        calls.serve(GetClusterView.self) { _ in try await self.supervisor.survey() }
+        calls.serve(Bootstrap.self) {
+            try await self.founders.bootstrap(self.raft, with: self.supervisor, named: $0.addresses)
+        }
         calls.serve(ChangeMembership.self) { try await self.raft.change($0.changes, ifMembershipIs: $0.expected) }
         calls.serve(TransferLeadership.self) { try await self.raft.transferLeadership(to: $0.node) }
         calls.serve(TakeSnapshot.self) { call in
             let status = await self.raft.status()
             if call.needsLeader, status.role != .leader { throw status.notLeaderError }
             // An archiver asks only a few times a second, so it always lacks the latest entries.
-            let archived = self.reports.archive.storedIndex
+            let archived = self.supervisor.archive.storedIndex
             return .init(try await self.raft.takeSnapshot(compacting: call.compacts, notAfter: archived))
         }
         calls.serve(BeginBackup.self) { try await self.offerBackup(isStale: $0.isStale) }
@@ -26,7 +28,7 @@ extension RaftClientService {
             guard report.cluster == status.cluster else {
                 throw RaftError(.refused, "the archive belongs to cluster \(report.cluster)", outcome: .rejected)
             }
-            self.reports.archive.record(
+            self.supervisor.archive.record(
                 report, term: status.term, commitIndex: status.commitIndex,
                 timeOfDay: WallClock.nanoseconds() / 1_000_000)
             return .init()
@@ -36,27 +38,24 @@ extension RaftClientService {
                 index: try await self.raft.requestDigests(isRetest: request.isRetest == true),
                 membership: await self.raft.status().membership)
         }
-        calls.serve(KeepState.self) {
-            .init(isKept: try await self.raft.keepState(of: $0.node, in: self.reports.health.survey()))
+        calls.serve(KeepState.self) { call in
+            guard case .askNewLeader = try await self.supervisor.call(.keepState(of: call.node)) else {
+                return .init(isKept: true)
+            }
+            return .init(isKept: false)
         }
         calls.serve(ClearDivergence.self) { _ in
-            try await self.raft.clearDivergence()
+            _ = try await self.supervisor.call(.clearDivergence)
             return .init()
         }
-        calls.serve(SkipEntry.self) { try await self.skipEntry($0) }
+        calls.serve(SkipEntry.self) { call in
+            let reply = try await self.supervisor.call(.skipEntry(call.index, call.goal, acceptsLoss: call.acceptsLoss))
+            guard case .skipped(let needRestart) = reply else { preconditionFailure("a skip names its restarts") }
+            return .init(needRestart: needRestart)
+        }
         calls.serve(SwitchLibrary.self) {
             try await self.raft.changeLibrary(to: $0.library)
             return .init()
         }
-    }
-}
-
-extension RaftStatus {
-    /// The error that sends a client from this node to the leader.
-    var notLeaderError: RaftError {
-        guard let leader, leader.id != node else {
-            return RaftError(.notLeader, "no leader is known at the moment: retry")
-        }
-        return RaftError(.notLeader, "node \(leader.id) leads: ask it", leader: leader)
     }
 }

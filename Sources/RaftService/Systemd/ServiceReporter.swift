@@ -13,7 +13,7 @@ package final class ServiceReporter: Sendable {
 
     private struct State {
         var phase = Phase.starting
-        var health: HealthMonitor?
+        var supervisor: SupervisorRunner?
         var progress: UInt64 = 0
         var isWithholding = false
         var sentStatus = ""
@@ -55,12 +55,12 @@ package final class ServiceReporter: Sendable {
     package func fail(_ error: any Error) { notifier?.post(.status, "STATUS=\("\(error)".onOneLine)") }
 
     /// Waits until the node has restored its state machine, and reports that it is ready.
-    package func reportWhenServing(_ raft: Raft<some StateMachine>, health: HealthMonitor) async {
+    package func reportWhenServing(_ raft: Raft<some StateMachine>, supervisor: SupervisorRunner) async {
         guard (try? await raft.waitUntilServing()) != nil else { return }
         let isFirst = state.withLock { state in
             guard state.phase == .starting else { return false }
             state.phase = .serving
-            state.health = health
+            state.supervisor = supervisor
             return true
         }
         guard isFirst, let notifier else { return }
@@ -107,7 +107,7 @@ package final class ServiceReporter: Sendable {
     package func end() {
         state.withLock { state in
             state.phase = .ended
-            state.health = nil
+            state.supervisor = nil
         }
         notifier?.flush()
         alarms.stop()
@@ -137,7 +137,7 @@ package final class ServiceReporter: Sendable {
     private func notifyWatchdog() {
         guard let interval = watchdogInterval else { return }
         // During shutdown the parts of the node stop one after the other, and another timeout applies.
-        let progress = state.withLock { $0.phase == .serving ? $0.health?.progress : nil }
+        let progress = state.withLock { $0.phase == .serving ? $0.supervisor?.progress : nil }
         let probe = progress?.probe(limit: .nanoseconds(interval / 2))
         let wasWithholding = state.withLock { exchange(&$0.isWithholding, with: probe?.isPassing == false) }
         if let probe, !probe.isPassing {
@@ -158,7 +158,7 @@ package final class ServiceReporter: Sendable {
 
     /// Sends the answer of `/readyz` as the status, if it has changed.
     func reportStatusIfChanged() {
-        guard let probe = state.withLock({ $0.health })?.readiness else { return }
+        guard let probe = state.withLock({ $0.supervisor })?.readiness else { return }
         tell("\(probe.isPassing ? "ready" : "not ready"): \(probe.reason)")
         set(ServiceAlarm.status, in: Self.statusPause) { $0.reportStatusIfChanged() }
     }

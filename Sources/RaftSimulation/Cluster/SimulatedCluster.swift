@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftSupervisor
 import RaftTesting
 import RaftTracing
 
@@ -99,9 +100,7 @@ final class SimulatedCluster<Machine: StateMachine> {
     private func begin(_ raft: Node, _ process: SimulatedProcess) {
         process.hasBegun = true
         raft.begin()
-        process.auditor = SimulatedAuditor(of: raft, in: process)
-        process.autopilot = core.options.autopilot.map { SimulatedAutopilot($0, in: process) }
-        process.autopilot?.run(on: raft)
+        process.supervisor = SimulatedSupervisor(of: raft, in: process)
         // A read that waits for nothing shows whether the node serves a state that does not match its log (rule C15).
         if core.options.isStored { raft.read(.stale, completion: { _ = try? $0.get().visible }) }
     }
@@ -120,6 +119,16 @@ final class SimulatedCluster<Machine: StateMachine> {
 
     /// Returns the running node. Use its callback methods only: a simulation cannot suspend.
     func raft(_ node: SimulatedNode) -> Node? { node.process?.raft as? Node }
+
+    /// Submits an operator's call to the leader, and waits for the answer; nil if there is none within half a minute.
+    @discardableResult
+    func callLeader(_ call: Supervisor.Call) throws -> SimulatedSupervisor.Answer? {
+        guard let process = leader?.process, let supervisor = process.supervisor else { return nil }
+        var answer: SimulatedSupervisor.Answer?
+        supervisor.call(call) { answer = $0 }
+        try run(for: 30_000_000_000) { answer != nil || process.isDead }
+        return answer
+    }
 
     /// The working node that leads in the highest term.
     var leader: SimulatedNode? {

@@ -88,6 +88,7 @@ extension ClusterCore {
 
     /// Shuts the node down. With the autopilot, it first hands over its vote and its leadership (rule M15).
     private func stopGracefully(_ node: SimulatedNode, restartAfter span: UInt64) {
+        if node.isWorking { node.process?.supervisor?.announceShutdown() }
         guard options.autopilot != nil else { return shutDown(node, restartAfter: span) }
         guard let process = node.process, let driver = process.driver, node.isWorking else { return }
         driver.handOver(within: 2_000_000_000) { [unowned self] _ in

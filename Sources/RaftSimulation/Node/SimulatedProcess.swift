@@ -30,10 +30,9 @@ final class SimulatedProcess: @unchecked Sendable {
     /// The namesakes that its transport has last reported.
     var namesakes: [Namesake] = []
     /// The public `Raft` object, for any state machine.
-    var raft: (any AuditedNode)?
+    var raft: (any SupervisedNode)?
     var watch: NodeWatch?
-    var autopilot: SimulatedAutopilot?
-    var auditor: SimulatedAuditor?
+    var supervisor: SimulatedSupervisor?
     /// The highest version of the state machine that its program knows.
     var knownVersion: Int
     /// The checksum of its executable.
@@ -105,8 +104,7 @@ final class SimulatedProcess: @unchecked Sendable {
         propose = nil
         streamState = nil
         watch = nil
-        autopilot = nil
-        auditor = nil
+        supervisor = nil
         storage = nil
         storageQueue = nil
         hungJobs = []

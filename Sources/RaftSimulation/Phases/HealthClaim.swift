@@ -6,6 +6,9 @@ struct HealthClaim {
     let node: SimulatedNode
     let standing: Standing
     let assessment: Assessment
+    /// Whether `/readyz` passes.
+    let isReady: Bool
+    let isOnProbation: Bool
 
     /// Reads the status of a node; nil unless it could answer.
     init?(of node: SimulatedNode, at now: Instant) {
@@ -14,12 +17,14 @@ struct HealthClaim {
         self.node = node
         standing = status.standing
         assessment = status.assessment
+        isReady = node.process?.supervisor?.readiness.isPassing == true
+        isOnProbation = status.probationFrom != nil
     }
 
     var description: String {
         let flags: KeyValuePairs<String, Bool> = [
             "stores": standing.stores, "serves": standing.serves, "writable": assessment.isWritable,
-            "healthy": assessment.isHealthy,
+            "healthy": assessment.isHealthy, "ready": isReady,
         ]
         let counts = ["\(node.id) reaches \(standing.reaches)", "can lose \(assessment.canLose)"]
         return (counts + flags.filter(\.value).map(\.key)).joined(separator: ", ")

@@ -24,6 +24,8 @@ package enum PhaseException: String, CaseIterable, Sendable {
     case latentFault
     /// A membership change has taken the quorum from the core, before a leader could know of the lasting faults.
     case lateChange
+    /// The autopilot has counted on a member that had lost its data, before a leader could know of that (rule Q1).
+    case hiddenLoss
 }
 
 /// Phases 2 and 3 of a run, which require progress and test the claims about health (rules H1 to H3).
@@ -32,12 +34,14 @@ package enum PhaseException: String, CaseIterable, Sendable {
 final class Phases {
     /// The time between two looks at the cluster, and between two attempts of a probe, in nanoseconds.
     private static let step: UInt64 = 100_000_000
+    /// The longest time between two samples of a node by its supervisor, in nanoseconds.
+    private static let surveyTime: UInt64 = 1_500_000_000
 
     private let core: ClusterCore
     private let nodes: [SimulatedNode]
     private let read: HealthProbe.Attempt
     private var random: SeededRandom
-    private var simulatedOperator: SimulatedOperator
+    private let simulatedOperator: SimulatedOperator
 
     private var start = Instant.origin
     /// The entries that the slowest member lacked at the start of the phase.
@@ -154,27 +158,36 @@ final class Phases {
         }
     }
 
-    /// Reads at each member that claims to serve, and writes wherever the cluster is claimed to be writable. A claim is
-    /// wrong if it is made for longer than the health limit while all its probes fail (rule H1).
+    /// Reads at each member that claims to serve or is ready, and writes wherever the cluster is claimed to be writable.
+    /// A claim is wrong if it is made for longer than the health limit while all its probes fail (rules H1, H6).
     private func testClaims() throws(Violation) {
-        var tests: [(probe: HealthProbe, node: SimulatedNode, isMade: (HealthClaim) -> Bool)] = []
+        let end = world.now + healthLimit
+        var tests: [(probe: HealthProbe, node: SimulatedNode, rule: String, isMade: (HealthClaim) -> Bool)] = []
         for claim in claims {
             let (node, serves) = (claim.node, claim.standing.serves)
             let write = HealthProbe("write", at: serves ? [node] : nodes, followsHints: true, attempt: core.write)
-            tests.append((write, node, { $0.assessment.isWritable && $0.standing.serves == serves }))
-            tests.append((HealthProbe("read", at: [node], attempt: read), node, \.standing.serves))
+            tests.append((write, node, "H1", { $0.assessment.isWritable && $0.standing.serves == serves }))
+            tests.append((HealthProbe("read", at: [node], attempt: read), node, "H1", \.standing.serves))
+            tests.append(
+                (HealthProbe("read", at: [node], attempt: read), node, "H6", { $0.isReady && !self.isExcused($0) }))
         }
-        let end = world.now + healthLimit
         while true {
             world.coverage.add(.serviceConfirmed, tests.count(where: \.probe.hasSucceeded))
             tests.removeAll { $0.probe.hasSucceeded || HealthClaim(of: $0.node, at: world.now).map($0.isMade) != true }
-            guard let first = tests.first else { return }
-            guard world.now <= end else {
-                throw violation("H1", "node \(first.node.id) keeps its claim, but \(first.probe.failure)")
+            guard !tests.isEmpty else { return }
+            // Readiness follows the standing with the next survey.
+            if let late = tests.first(where: { world.now > end + ($0.rule == "H6" ? Self.surveyTime : 0) }) {
+                let claim = late.rule == "H6" ? "stays ready" : "keeps its claim"
+                throw violation(late.rule, "node \(late.node.id) \(claim), but \(late.probe.failure)")
             }
             for test in tests { test.probe.retry(at: world.now) }
             try pass()
         }
+    }
+
+    /// Returns whether a node may be ready without serving, because no member that serves is ahead of it (rule H6).
+    private func isExcused(_ claim: HealthClaim) -> Bool {
+        !claim.standing.serves && !claims.contains { $0.standing.serves && $0.node.reached > claim.node.reached }
     }
 
     /// Crashes as many voters as any node claims that the cluster can lose, or a zone if one claims that (rule H2).
@@ -277,8 +290,15 @@ final class Phases {
         let lastChange = (changes + [start, core.lastRestart, core.lastAutopilotChange]).max() ?? start
         if world.now < lastChange + requiredRest { return ("M13", "processes or membership do not come to rest") }
         guard core.phase == .recovery else {
-            let isWritable = probes.isEmpty || claims.contains(where: \.assessment.isWritable)
-            return isWritable ? nil : (promise, "no node claims that the cluster is writable")
+            guard !probes.isEmpty else { return nil }
+            let claims = claims
+            guard claims.contains(where: \.assessment.isWritable) else {
+                return (promise, "no node claims that the cluster is writable")
+            }
+            // After promised losses, or a membership change, the quorum that works may be another than the core.
+            let quorum = claims.filter { $0.node.isInCore || !hasCoreQuorum }
+            let isReady = quorum.contains { $0.isReady || $0.isOnProbation }
+            return isReady ? nil : ("H6", "no node of the working quorum becomes ready")
         }
         let members = members
         for node in nodes {
@@ -289,6 +309,11 @@ final class Phases {
         guard world.now - lastUnhealthy >= (core.options.has(.claims) ? 2 * healthDeadline : 3_000_000_000) else {
             return ("H3", "not all members keep claiming that the cluster is healthy")
         }
+        if let node = members.first(where: { $0.process?.supervisor?.readiness.isPassing != true }) {
+            return (
+                "H6", "member \(node.id) does not become ready: \(node.process?.supervisor?.readiness.reason ?? "")"
+            )
+        }
         return core.pendingWork(of: members).map { ("P4", $0) }
     }
 
@@ -298,6 +323,8 @@ final class Phases {
     private func unrecoverable() -> PhaseException? {
         let membership = configurations[0]
         if core.allowsAnyLoss, !properties.isQuorum(of: membership, properties.isIntact) { return .lostQuorum }
+        let areIntact = configurations.allSatisfy { properties.isQuorum(of: $0, properties.isIntact) }
+        if core.hasChangedBesideHiddenLoss, !areIntact { return .hiddenLoss }
         guard core.phase == .liveness else { return nil }
         // The plan keeps a quorum of intact disks, but one of them may hold a diverged state.
         let isCorrect = { (member: Member) in

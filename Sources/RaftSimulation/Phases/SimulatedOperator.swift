@@ -2,141 +2,108 @@ import RaftCore
 import RaftMembership
 import RaftSupervisor
 
-/// The operator of phase 3, who follows the advice of the status. By inspection, it knows which states are correct.
-struct SimulatedOperator {
+/// The operator of phase 3, who asks the leader for the status, and does what its `Diagnosis` advises.
+///
+/// By inspection, it knows which states are correct.
+final class SimulatedOperator {
     /// The time between two looks at the status, in nanoseconds.
     private static let interval: UInt64 = 2_000_000_000
 
     private unowned let core: ClusterCore
     private var nextCheckTime = Instant.origin
+    /// The process that has not answered the last call.
+    private weak var awaited: SimulatedProcess?
     /// The number of comparisons that have left the present problem as it was.
     private var comparisons = 0
-    /// The node whose state is being kept, and whether it has compacted its log for that.
-    private var keeping: (node: SimulatedNode, hasCompacted: Bool)?
+    /// The node whose state is to be kept.
+    private var chosen: SimulatedNode?
+    /// The nodes whose states could not be kept, since the last time that all were tried.
+    private var rejected: [NodeID] = []
 
     init(of core: ClusterCore) { self.core = core }
 
     /// Looks at the status if it is time, and takes the next step.
-    mutating func followStatus(of leader: SimulatedNode?) {
-        guard core.world.now >= nextCheckTime || keeping != nil else { return }
+    func followStatus(of leader: SimulatedNode?) {
+        guard awaited?.isDead != false else { return }
+        if let chosen, let leader { return keepState(of: chosen, asking: leader) }
+        guard core.world.now >= nextCheckTime else { return }
         nextCheckTime = core.world.now + Self.interval
-        for node in core.nodes {
-            if node.process?.space.isLowOnSpace == true {
-                node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes)
-            }
+        for node in core.nodes where node.process?.space.isLowOnSpace == true {
+            node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes)
         }
-        guard let leader, let raft = leader.process?.raft, let engine = leader.process?.driver?.engine else { return }
-        if let (node, hasCompacted) = keeping {
-            keepState(of: node, hasCompacted: hasCompacted, leader: leader, raft, engine)
-        } else {
-            resolveAudit(leader: leader, raft, engine)
+        guard let leader else { return }
+        call(.survey, at: leader) { [weak self] answer in
+            guard case .success(.view(let view)) = answer else { return }
+            // The answer comes in the middle of a step of that node, which may be restarted.
+            self?.core.world.after(0) { self?.follow(Diagnosis(view), of: leader) }
         }
     }
 
-    /// Follows the advice of `Diagnosis` for diverged states (rule H4).
-    private mutating func resolveAudit(leader: SimulatedNode, _ raft: any AuditedNode, _ engine: RaftEngine) {
-        let membership = engine.membership
-        let verdicts = membership.audit.verdicts.filter { membership.slot(of: $0.node) != nil }
-        if membership.audit.isUndecided { return compareOrChoose(raft, engine) }
-        guard let verdict = verdicts.first(where: { $0.phase != .released }) else {
-            comparisons = 0
-            // The verdict on a removed node still keeps others with its executable on probation (rule H7).
-            let members = core.nodes.filter { membership.slot(of: $0.id) != nil }
-            if let blamed = members.first(where: { membership.audit.blames($0.lastExecutable) }) {
-                restart(blamed, withBuild: core.makeBuild())
-            } else if !verdicts.isEmpty {
-                clear(raft, membership)
-            }
-            return
-        }
-        let node = core.nodes[verdict.node.simulatedIndex]
-        if verdict.phase == .repairing {
-            guard let source = verdict.sources.first(where: { membership.isVoter($0) }) else {
-                return compareOrChoose(raft, engine)
-            }
-            if !verdict.sources.contains(leader.id) { transfer(from: leader, to: source) }
-        } else if membership.audit.blames(node.lastExecutable) {
-            restart(node, withBuild: core.makeBuild())
-        } else if !DigestTally.isMajorityPossible(in: membership, status: { status(of: $0) }) {
-            compareOrChoose(raft, engine)
-        } else if !hasSource(for: verdict, in: membership) {
-            restart(node, withBuild: leader.build)
-        } else if verdict.repairTime > 0, verdict.blamedRelease == nil {
-            clear(raft, membership)
-        } else {
-            raft.beginComparison(isScrub: false)
-        }
-    }
-
-    private func hasSource(for verdict: StateAudit.Verdict, in membership: Membership) -> Bool {
-        guard let own = status(of: verdict.node) else { return true }
-        return membership.members.map(\.member.id).contains {
-            !membership.audit.isQuarantined($0) && status(of: $0)?.mayRepair(own, under: verdict) ?? true
-        }
-    }
-
-    /// Runs `raftctl verify`, and chooses a state if that has not helped.
-    private mutating func compareOrChoose(_ raft: any AuditedNode, _ engine: RaftEngine) {
-        comparisons += 1
-        guard comparisons > 3 else { return raft.beginComparison(isScrub: false) }
-        // `--keep` rejects a voter that cannot lead: it has halted, has a corrupt log, or is far behind.
-        let voters = core.nodes.filter {
-            engine.membership.isVoter($0.id) && $0.process?.driver?.engine.halt == nil
-                && $0.process?.driver?.engine.log.corruption == nil && $0.reached >= engine.log.base.index
-        }
-        let correct = voters.filter { !core.properties.divergence.flawed.contains($0.index) }
-        // A node of another release may hand its leadership back before its state is kept, which is a known issue.
-        let established = correct.first { !engine.membership.audit.isOtherRelease($0.lastExecutable) }
-        keeping = (established ?? correct.first ?? voters.first).map { ($0, false) }
-    }
-
-    /// Takes the next step of `raftctl verify --keep`.
-    private mutating func keepState(
-        of node: SimulatedNode, hasCompacted: Bool, leader: SimulatedNode, _ raft: any AuditedNode, _ engine: RaftEngine
+    private func call(
+        _ call: Supervisor.Call, at node: SimulatedNode, then: @escaping (SimulatedSupervisor.Answer) -> Void
     ) {
-        core.properties.divergence.isSettled = true
-        let membership = engine.membership
-        var audit = membership.audit
-        if !membership.isVoter(node.id) {
-            keeping = nil
-        } else if audit.isQuarantined(node.id) {
-            audit.overrule(node.id, at: engine.log.last.index.next)
-            raft.proposeAudit(audit, replacing: membership.audit)
-        } else if leader !== node {
-            if engine.leaderTransfer == nil { transfer(from: leader, to: node.id) }
-        } else if !hasCompacted {
-            raft.perform(.endProbation, under: audit)
-            leader.process?.driver?.submit(.snapshot(compacts: true) { _ in })
-            keeping = (node, true)
-        } else if !audit.keeps(node.id, of: membership) {
-            let time = core.world.now.rawValue / 1_000_000
-            audit.keep(node.id, of: membership, at: engine.log.last.index.next, time: time)
-            raft.proposeAudit(audit, replacing: membership.audit)
-        } else if engine.configurations.isSettled {
-            raft.perform(.trustState, under: audit)
-            core.world.coverage.add(.stateKept)
-            keeping = nil
-            comparisons = 0
+        guard let supervisor = node.process?.supervisor else { return }
+        awaited = node.process
+        supervisor.call(call) { [weak self] answer in
+            self?.awaited = nil
+            then(answer)
         }
     }
 
-    private func clear(_ raft: any AuditedNode, _ membership: Membership) {
-        var audit = membership.audit
-        audit.clear(in: membership)
-        raft.proposeAudit(audit, replacing: membership.audit)
+    /// Follows the advice on diverged states (rule H4). Warnings wait until no state is in quarantine or in doubt.
+    private func follow(_ diagnosis: Diagnosis, of leader: SimulatedNode) {
+        let diverged = diagnosis.problems.filter { $0.kind == .stateDiverged }
+        if diverged.isEmpty {
+            comparisons = 0
+        }
+        let problem = (diverged.isEmpty ? diagnosis.problems : diverged).first { $0.remedy != nil }
+        guard let problem, let remedy = problem.remedy else { return }
+        core.world.trace.record(core.world.now, .fault("the operator is told: \(problem.message): \(problem.advice)"))
+        switch remedy {
+        case .compare: leader.process?.raft?.beginComparison(isScrub: false)
+        case .chooseState:
+            comparisons += 1
+            if comparisons > 3 {
+                choose(among: diagnosis.members)
+            } else {
+                leader.process?.raft?.beginComparison(isScrub: false)
+            }
+        case .clear: call(.clearDivergence, at: leader) { _ in }
+        case .transferLeadership(let target):
+            leader.process?.driver?.submit(.transfer(to: target, givesUp: false) { _ in })
+        case .rollBack: restart(problem.node, withBuild: core.makeBuild())
+        case .matchLeader: restart(problem.node, withBuild: leader.build)
+        }
     }
 
-    private func transfer(from leader: SimulatedNode, to target: NodeID) {
-        leader.process?.driver?.submit(.transfer(to: target, givesUp: false) { _ in })
+    /// Chooses a voter, if possible one with a correct state.
+    private func choose(among members: [Diagnosis.Row]) {
+        let voters = members.filter(\.votes).map { core.nodes[$0.id.simulatedIndex] }
+        if voters.allSatisfy({ rejected.contains($0.id) }) {
+            rejected = []
+        }
+        let untried = voters.filter { !rejected.contains($0.id) }
+        chosen = untried.first { !core.properties.divergence.flawed.contains($0.index) } ?? untried.first
     }
 
-    private func restart(_ node: SimulatedNode, withBuild build: UInt32) {
+    /// Runs `raftctl verify --keep`, which asks again if the chosen node has become the leader.
+    private func keepState(of node: SimulatedNode, asking leader: SimulatedNode) {
+        call(.keepState(of: node.id), at: leader) { [weak self] answer in
+            guard let self else { return }
+            switch answer {
+            case .success(.askNewLeader): return
+            case .success: comparisons = 0
+            case .failure(let error):
+                core.world.trace.record(core.world.now, .fault("the operator is told: \(error.message)"))
+                rejected.append(node.id)
+            }
+            chosen = nil
+        }
+    }
+
+    private func restart(_ id: NodeID?, withBuild build: UInt32) {
+        guard let node = core.nodes.first(where: { $0.id == id }) else { return }
         node.build = build
         core.crash(node, restartAfter: 100_000_000)
-    }
-
-    private func status(of id: NodeID) -> RaftStatus? {
-        let node = core.nodes[id.simulatedIndex]
-        return node.process?.driver?.status(at: node.clock.time(at: core.world.now))
     }
 }

@@ -27,7 +27,6 @@ package class AuditSimulation {
     var membership: Membership { core.properties.committedConfiguration.membership }
     var audit: StateAudit { membership.audit }
     var leader: SimulatedCluster<FlawedMachine>.Node? { cluster.leader.flatMap(cluster.raft) }
-    var timeOfDay: UInt64 { core.world.now.rawValue / 1_000_000 }
 
     init(_ layout: ClusterOptions, rule: String, seed: UInt64, trace: ((String) -> Void)?) throws {
         var random = SeededRandom(seed: seed, of: .administrator)
@@ -104,31 +103,26 @@ package class AuditSimulation {
 
     // MARK: The operator
 
-    /// Has the leader record an operator's change of the audit.
-    func decide(until isDone: () -> Bool, _ change: (inout StateAudit, RaftEngine) -> Void) throws {
-        try retry(otherwise: "the operator's decision is not recorded", until: isDone) {
-            guard let engine = leader?.driver.engine else { return }
-            var next = engine.membership.audit
-            change(&next, engine)
-            leader?.proposeAudit(next, replacing: engine.membership.audit)
+    /// Repeats an operator's call until it has succeeded.
+    func call(_ call: Supervisor.Call) throws {
+        var failure = "no answer"
+        for _ in 0..<90 {
+            switch try cluster.callLeader(call) {
+            case .success(.askNewLeader): continue
+            case .success: return
+            case .failure(let error): failure = error.message
+            case nil: break
+            }
+            try cluster.run(for: Self.second)
         }
-    }
-
-    /// Does what `raftctl verify --keep` does, as the status advises when no state has a majority.
-    func keepState(of node: SimulatedNode) throws {
-        try retry(otherwise: "the right member does not lead", until: { node.isLeader }) {
-            leader?.driver.submit(.transfer(to: node.id, givesUp: false) { _ in })
-        }
-        try decide(until: { audit.keeps(node.id, of: core.properties.committedConfiguration.membership) }) {
-            $0.keep(node.id, of: $1.membership, at: $1.log.last.index.next, time: timeOfDay)
-        }
-        cluster.raft(node)?.perform(.trustState, under: audit)
+        try require(false, "\(call) fails: \(failure)")
     }
 
     /// Waits until all quarantines have ended, and clears the warnings.
     func clearWarnings() throws {
         try wait(otherwise: "a quarantine does not end") { audit.verdicts.allSatisfy { $0.phase == .released } }
-        try decide(until: { audit.verdicts.isEmpty }) { $0.clear(in: $1.membership) }
+        try call(.clearDivergence)
+        try require(audit.verdicts.isEmpty, "a warning is not cleared")
     }
 
     // MARK: Clients

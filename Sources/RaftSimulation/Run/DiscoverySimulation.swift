@@ -1,6 +1,7 @@
 package import RaftCore
 import RaftMembership
 import RaftMemory
+import RaftSupervisor
 import RaftTesting
 
 /// A simulated run in which a cluster with the autopilot is bootstrapped, scaled and replaced host by host, next to
@@ -117,7 +118,7 @@ package final class DiscoverySimulation {
         unlisted = node
         core.start(node)
         try wait(for: "N7", "an empty node does not find its cluster") {
-            node.process?.autopilot?.joinableCluster != nil
+            node.process?.supervisor?.joinableCluster != nil
         }
         bootstrap(node)
         try run(for: 2 * Self.second)
@@ -147,7 +148,9 @@ package final class DiscoverySimulation {
         if try run(for: 8 * Self.second, until: { node.process?.identity?.cluster != nil }) {
             core.counts[Self.rejoined] = 1
         }
-        if hosts[3].process?.autopilot?.discover()?.joinableCluster != nil {
+        if let process = hosts[3].process, let own = process.discoveredNode,
+            DiscoveryResult(own: own, answers: answers(for: process, &random)).joinableCluster != nil
+        {
             throw violation("N7", "a new id may join beside another identity")
         }
         overlap = .reusedAddress
@@ -224,11 +227,13 @@ package final class DiscoverySimulation {
     /// Runs `raftctl bootstrap`. After the first one, only rounds that find the cluster can protect it.
     private func bootstrap(_ node: SimulatedNode) {
         let isRepeated = identity != nil && hosts.contains { $0 === node }
-        guard let raft = cluster.raft(node), let autopilot = node.process?.autopilot else { return }
+        guard let process = node.process else { return }
         for _ in 0..<100 {
-            guard let result = autopilot.discover(), !isRepeated || result.others.contains(where: { $0.cluster != nil })
-            else { continue }
-            return autopilot.bootstrap(raft, after: result)
+            let found = answers(for: process, &random)
+            guard !isRepeated || found.contains(where: { $0.cluster != nil }) else { continue }
+            process.supervisor?.answersForBootstrap = found
+            process.supervisor?.call(.bootstrap)
+            return
         }
     }
 

@@ -1,5 +1,6 @@
 package import RaftCore
 import RaftMembership
+import RaftSupervisor
 import RaftTesting
 
 /// A simulated run in which the state of one member silently diverges, in memory or on disk (rule H4).
@@ -67,7 +68,7 @@ package final class DivergenceSimulation: AuditSimulation {
             try compare(otherwise: "no second quarantine begins") { audit.isQuarantined(victim.id) }
             try hold(victim)
             guard random.chance(500) else { return try leadInQuarantine(victim) }
-            try decide(until: { audit[victim.id]?.repairTime == 0 }) { $0.clear(in: $1.membership) }
+            try call(.clearDivergence)
             try compare(otherwise: "the repair does not begin") { audit[victim.id]?.phase != .held }
         default: break
         }
@@ -98,7 +99,7 @@ package final class DivergenceSimulation: AuditSimulation {
         try wait(otherwise: "a quarantined leader does not hand over") { leader != nil && !victim.isLeader }
         try require(try !isFlawed(behind), "the wrong state has spread")
         // That member has caught up with a snapshot, so the right state has one voice, and no majority.
-        try keepState(of: random.pick(members.filter { $0 !== victim && $0 !== behind }))
+        try call(.keepState(of: random.pick(members.filter { $0 !== victim && $0 !== behind }).id))
         try disturb(victim)
     }
 
@@ -121,7 +122,7 @@ package final class DivergenceSimulation: AuditSimulation {
         try cluster.run(for: 2 * Self.second)
         try require(behind.process?.driver?.engine.copiedAt == copiedAt, "a state that may be right is replaced")
 
-        try keepState(of: right)
+        try call(.keepState(of: right.id))
         try disturb(victim)
     }
 

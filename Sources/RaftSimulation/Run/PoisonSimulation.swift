@@ -82,29 +82,32 @@ package final class PoisonSimulation {
 
     private func skipAmidFaults() throws {
         try poison(core.nodes)
-        _ = try collectPromises()
+        try call(.prepare)
         correct(random.pick(core.nodes))
         try cluster.run(for: 2 * Self.second)
         try require(!hasRun, "a member has run the entry after its promise")
         try retry(otherwise: "the skip is not committed", until: { skips.decided == [index] }) {
             for node in core.nodes { core.start(node) }
-            guard case .decide(let next) = step() else { return }
-            record(next)
+            cluster.leader?.process?.supervisor?.call(.skipEntry(index, .skip, acceptsLoss: false))
+            guard try waitForDecision(atMost: Self.second) else { return }
             strike()
         }
     }
 
     private func loseDecision() throws {
         try poison(core.nodes)
-        let decision = try collectPromises()
+        try call(.prepare)
+        cluster.leader?.process?.supervisor?.call(.skipEntry(index, .skip, acceptsLoss: false))
+        try require(try waitForDecision(atMost: 5 * Self.second), "the leader does not decide")
+        // The entry with the decision is still on its way to them.
         let followers = core.nodes.filter { $0 !== cluster.leader }
         for node in followers { core.crash(node) }
-        record(decision)
         try cluster.run(for: 2 * Self.second)
         for node in core.nodes { core.crash(node) }
         try cluster.run(for: Self.second)
         for node in followers { core.start(node) }
-        try retry(otherwise: "the request stays", until: { skips == EntrySkips() }) { record(EntrySkips()) }
+        try call(.cancel)
+        try require(skips == EntrySkips(), "the request stays")
         for node in core.nodes { correct(node) }
     }
 
@@ -113,14 +116,12 @@ package final class PoisonSimulation {
         try poison(core.nodes.filter { $0 !== survivor })
         try retry(otherwise: "the entry is not applied", until: { survivor.applied >= index && survivor.isLeader }) {}
         try cluster.run(for: Self.second)
-        try require(isRejection(step(acceptsLoss: true)), "an entry may be skipped that a member has applied")
+        guard case .failure(let error) = try cluster.callLeader(.skipEntry(index, .skip, acceptsLoss: true)),
+            error.code == .changeRejected
+        else { throw violation("an entry may be skipped that a member has applied") }
         core.crash(survivor)
-        try retry(otherwise: "the skip is not committed", until: { skips.decided == [index] }) {
-            switch step(acceptsLoss: true) {
-            case .request(let next), .decide(let next): record(next)
-            default: break
-            }
-        }
+        try call(.skip, acceptsLoss: true)
+        try require(skips.decided == [index], "the skip is not committed")
     }
 
     // MARK: Faults and clients
@@ -176,34 +177,20 @@ package final class PoisonSimulation {
 
     // MARK: The operator
 
-    private func step(acceptsLoss: Bool = false) -> SkipPolicy.Step? {
-        guard let leader else { return nil }
-        let others = core.nodes.compactMap(cluster.raft).filter { $0.driver !== leader.driver }
-        return SkipPolicy(for: index, acceptsLoss: acceptsLoss).step(
-            on: leader.driver.status(at: leader.now), others: others.map { $0.driver.status(at: $0.now) },
-            isOverdue: acceptsLoss)
-    }
-
-    private func isRejection(_ step: SkipPolicy.Step?) -> Bool { if case .reject = step { true } else { false } }
-
-    /// Returns the decision, as soon as the leader may record it.
-    private func collectPromises() throws -> EntrySkips {
-        for _ in 0..<10_000 {
-            switch step() {
-            case .request(let next): record(next)
-            case .decide(let next): return next
-            default: break
-            }
-            try cluster.run(for: Self.second / 200)
+    /// Repeats `raftctl skip-entry` until it has succeeded.
+    private func call(_ goal: SkipGoal, acceptsLoss: Bool = false) throws {
+        var answer: SimulatedSupervisor.Answer?
+        for _ in 0..<90 {
+            answer = try cluster.callLeader(.skipEntry(index, goal, acceptsLoss: acceptsLoss))
+            if case .success = answer { return }
+            try cluster.run(for: Self.second)
         }
-        throw violation("the members do not promise")
+        throw violation("the call to \(goal) fails: \(answer.map { "\($0)" } ?? "no answer")")
     }
 
-    private func record(_ skips: EntrySkips) {
-        guard let previous = leader?.driver.engine.membership.audit else { return }
-        var next = previous
-        next.skips = skips
-        leader?.proposeAudit(next, replacing: previous)
+    /// Returns as soon as the leader has appended the decision, or false after `span` nanoseconds.
+    private func waitForDecision(atMost span: UInt64) throws -> Bool {
+        try cluster.run(for: span) { leader?.driver.engine.membership.audit.skips.decided == [index] }
     }
 
     /// Starts the nodes that are down, and restarts those in which the command has failed in memory.

@@ -1,5 +1,6 @@
 package import RaftCore
 import RaftMembership
+import RaftSupervisor
 import RaftTesting
 
 /// A simulated rollout of a release, in place or on new hosts, by an orchestrator that waits for readiness.
@@ -105,7 +106,7 @@ package final class ReleaseSimulation: AuditSimulation {
         let independent = oldMembers.count { cluster.raft($0)?.driver.engine.copiedAt ?? .zero <= audit.unanimousAt }
         guard independent < 2, !hasKeptState, !serves(node) else { return }
         hasKeptState = true
-        try keepState(of: random.pick(oldMembers))
+        try call(.keepState(of: random.pick(oldMembers).id))
     }
 
     private func sendRareCommand() throws {

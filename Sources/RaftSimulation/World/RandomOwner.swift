@@ -26,10 +26,8 @@ enum RandomOwner: UInt64 {
     case database
     /// The choices within one fault against a state.
     case stateFaults
-    /// The discovery of one process.
-    case autopilot
-    /// The surveys of one process.
-    case auditor
+    /// The files and rounds of discovery of one process's supervisor.
+    case supervisor
     /// The core, the lasting faults and the victims of phase 2.
     case phases
 }

@@ -12,6 +12,21 @@ extension Diagnosis {
             case transferAborted, notCompared, archiver, discovery, autopilot, host
         }
 
+        /// The next action that the advice on a diverged state asks for, so that a program need not read its text.
+        package enum Remedy: Hashable, Sendable {
+            /// Run `raftctl verify`.
+            case compare
+            /// Choose a state with `raftctl verify --keep`, unless comparisons help.
+            case chooseState
+            /// Run `raftctl verify --clear`.
+            case clear
+            case transferLeadership(to: NodeID)
+            /// Restart the problem's node with the earlier release, or with a corrected one.
+            case rollBack
+            /// Restart the problem's node with the executable and the library of the leader.
+            case matchLeader
+        }
+
         package typealias Severity = RaftProblem.Severity
 
         package let kind: Kind
@@ -24,6 +39,8 @@ extension Diagnosis {
         package fileprivate(set) var command: String
         /// The steps of a remedy that is more than one command. They are as safe to paste.
         package var steps: [String] = []
+        /// Nil if the advice is to wait, or does not concern a diverged state.
+        package var remedy: Remedy?
     }
 
     /// Returns the problems of one member.

@@ -20,7 +20,7 @@ extension Diagnosis {
             advice: "\(rollout)compare the states while all members run. If there is still no majority, "
                 + "\(Self.choice). Until then, a voter that falls behind the log gets a snapshot only if the quorum "
                 + "needs it, because that replaces its state: \(Self.guide)",
-            command: "raftctl verify")
+            command: "raftctl verify", remedy: .chooseState)
         return [undecided] + found
     }
 
@@ -31,28 +31,30 @@ extension Diagnosis {
                 kind: .stateRepaired, severity: .warning, node: node,
                 message: "the state of node \(node) had diverged at entry \(verdict.foundAt), and is equal again",
                 advice: "find the cause in its file diverged-*.backup, take a new backup, and then clear this "
-                    + "warning: \(Self.guide)", command: "raftctl verify --clear")
+                    + "warning: \(Self.guide)", command: "raftctl verify --clear", remedy: .clear)
         }
-        let (advice, command) = remedy(for: verdict)
+        let (advice, command, remedy) = remedy(for: verdict)
         return Problem(
             kind: .stateDiverged, severity: .critical, node: node,
             message: "node \(node) is quarantined, because its state has diverged at entry \(verdict.foundAt)",
-            advice: advice, command: command)
+            advice: advice, command: command, remedy: remedy)
     }
 
-    private func remedy(for verdict: StateAudit.Verdict) -> (advice: String, command: String) {
-        if membership.audit.isUndecided { return ("no repair begins until a state is chosen", "raftctl verify") }
+    private func remedy(for verdict: StateAudit.Verdict) -> (advice: String, command: String, code: Problem.Remedy?) {
+        if membership.audit.isUndecided {
+            return ("no repair begins until a state is chosen", "raftctl verify", .chooseState)
+        }
         if verdict.phase == .repairing {
             let sources = verdict.sources.map(\.description).joined(separator: " or ")
             guard let source = members.first(where: { verdict.sources.contains($0.id) && $0.silence == nil }) else {
                 let advice = "its repair needs node \(sources): start it. If it is lost, restart another voter, and"
-                return ("\(advice) choose its state with raftctl verify --keep ID", Problem.watch)
+                return ("\(advice) choose its state with raftctl verify --keep ID", Problem.watch, .chooseState)
             }
             if let leader = authority.status.leader?.id, !verdict.sources.contains(leader) {
                 let advice = "it is repaired only while node \(sources) leads, so transfer the leadership if this lasts"
-                return (advice, "raftctl transfer-leader \(source.id)")
+                return (advice, "raftctl transfer-leader \(source.id)", .transferLeadership(to: source.id))
             }
-            return ("wait: it is repaired with a snapshot while node \(sources) leads", Problem.watch)
+            return ("wait: it is repaired with a snapshot while node \(sources) leads", Problem.watch, nil)
         }
         func status(of node: NodeID) -> RaftStatus? { view.reports.first { $0.status.node == node }?.status }
         let isAutomatic = DigestTally.isMajorityPossible(in: membership, status: status)
@@ -61,22 +63,22 @@ extension Diagnosis {
             let advice =
                 "it differs from the established release, so its own is suspected: stop the rollout, and roll this "
                 + "node back, or start a corrected build. \(result)"
-            return ("\(advice): \(Self.guide)", Problem.watch)
+            return ("\(advice): \(Self.guide)", Problem.watch, .rollBack)
         }
         guard isAutomatic else {
-            return (
-                "too few independent voters are left for a majority, so \(Self.choice): \(Self.guide)", "raftctl verify"
-            )
+            let advice = "too few independent voters are left for a majority, so \(Self.choice)"
+            return ("\(advice): \(Self.guide)", "raftctl verify", .chooseState)
         }
         let others = membership.members.map(\.member.id).filter { !membership.audit.isQuarantined($0) }.map(status)
         if let own = status(of: verdict.node), !others.contains(where: { $0?.mayRepair(own, under: verdict) ?? true }) {
             let advice = "its repair needs another member with the same executable and library: give it the leader's"
-            return ("\(advice): \(Self.guide)", Problem.watch)
+            return ("\(advice): \(Self.guide)", Problem.watch, .matchLeader)
         }
         guard verdict.repairTime == 0 || verdict.blamedRelease != nil else {
             let advice = "it was repaired within the last day, so find the cause before you allow another repair"
-            return ("\(advice): \(Self.guide)", "raftctl verify --clear")
+            return ("\(advice): \(Self.guide)", "raftctl verify --clear", .clear)
         }
-        return ("its repair begins with the next comparison that has a majority: \(Self.guide)", "raftctl verify")
+        let advice = "its repair begins with the next comparison that has a majority"
+        return ("\(advice): \(Self.guide)", "raftctl verify", .compare)
     }
 }

@@ -31,7 +31,7 @@ extension Diagnosis {
                     message: "\(node) does not serve: its release has diverged on another node",
                     advice:
                         "stop the rollout, and roll this node back. Only if the release was not the cause, allow it",
-                    command: "raftctl verify --clear")
+                    command: "raftctl verify --clear", remedy: .rollBack)
             }
             if status?.probationFrom != nil, membership.audit.isUndecided {
                 return Problem(

@@ -1,44 +1,36 @@
 import RaftCore
-package import RaftMembership
+import RaftMembership
 
 /// Decides whether a node hangs so that a restart may help: the one rule of `/livez` and systemd's watchdog (rule H6).
 ///
 /// A restart does not shorten a long command. So a state machine without progress hangs only if another member has long
 /// since applied its entry, and only once for each entry.
-package struct Liveness {
-    package enum Part: String, CaseIterable, Sendable {
+struct Liveness {
+    enum Part: String, CaseIterable {
         case eventLoop = "the event loop"
         case storage = "the storage thread"
         case stateMachine = "the state machine"
     }
 
     /// The progress of a node at one time.
-    package struct Reading {
+    struct Reading {
         /// The counter of each part. An idle part counts pings.
         var steps: [Part: UInt64]
         /// The entry that the state machine applies, or must apply next; nil while it restores a snapshot.
-        package var entry: LogIndex?
+        var entry: LogIndex?
         /// The highest index that another member has applied.
         var appliedElsewhere = LogIndex.zero
-
-        package init(steps: [Part: UInt64], entry: LogIndex? = nil, appliedElsewhere: LogIndex = .zero) {
-            self.steps = steps
-            self.entry = entry
-            self.appliedElsewhere = appliedElsewhere
-        }
     }
 
     /// The last entry for which the state machine may take any time, because a restart would only repeat its work.
-    package var exemptThrough = LogIndex.zero
+    var exemptThrough = LogIndex.zero
     private var last = Reading(steps: [:])
     /// The time from which the last progress of each part counts as overdue. A part that need make none is left out.
     private var waitingSince: [Part: Duration] = [:]
 
-    package init() {}
-
     /// Records a reading. The caller must then ping the parts, so that idle ones make progress too.
     /// - Parameter now: The time on any steady clock.
-    package mutating func record(_ reading: Reading, at now: Duration) {
+    mutating func record(_ reading: Reading, at now: Duration) {
         for part in Part.allCases where reading.steps[part] != last.steps[part] || waitingSince[part] == nil {
             waitingSince[part] = now
         }
@@ -49,7 +41,7 @@ package struct Liveness {
     }
 
     /// Returns the parts that have made no progress for `limit`, given the present reading.
-    package func hungParts(in reading: Reading, for limit: Duration, at now: Duration) -> [Part] {
+    func hungParts(in reading: Reading, for limit: Duration, at now: Duration) -> [Part] {
         let parts = Part.allCases.filter { part in
             reading.steps[part] == last.steps[part] && waitingSince[part].map { now - $0 >= limit } ?? false
         }

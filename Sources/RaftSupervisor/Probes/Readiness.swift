@@ -1,37 +1,25 @@
-package import RaftCore
-package import RaftMembership
+import RaftCore
+import RaftMembership
 
 /// Projects a node's standing onto its readiness probes, and puts the reason into words (rule H6).
-package struct Readiness {
+struct Readiness {
     /// One state of the node.
-    package struct Sample {
+    struct Sample {
         var status: RaftStatus
         /// The latest status of the other members.
-        package var others: [RaftStatus] = []
+        var others: [RaftStatus] = []
         /// The entry that the state machine applies, or must apply next; nil while it restores a snapshot.
         var currentEntry: LogIndex?
         var snapshot: RaftStatus.Transfer?
         var isDiskStalled = false
         var isStateCorrupt = false
-        package var isStopping = false
+        var isStopping = false
         /// Whether discovery finds only empty nodes.
-        package var needsBootstrap = false
+        var needsBootstrap = false
         /// The autopilot's bounds of the number of voters; nil if it is off.
-        package var autopilotVoters: ClosedRange<Int>?
+        var autopilotVoters: ClosedRange<Int>?
         /// The other members whose settings enable the autopilot.
-        package var managed: [NodeID] = []
-
-        package init(
-            status: RaftStatus, others: [RaftStatus] = [], currentEntry: LogIndex? = nil,
-            snapshot: RaftStatus.Transfer? = nil, isDiskStalled: Bool = false, isStateCorrupt: Bool = false
-        ) {
-            self.status = status
-            self.others = others
-            self.currentEntry = currentEntry
-            self.snapshot = snapshot
-            self.isDiskStalled = isDiskStalled
-            self.isStateCorrupt = isStateCorrupt
-        }
+        var managed: [NodeID] = []
     }
 
     /// A voter that has just stopped still has its standing, so a spare waits as long as a promotion (rule M13).
@@ -39,10 +27,10 @@ package struct Readiness {
     /// The longest wait for a report on this node's address. Members that run without `RaftService` send none.
     private static let reportTime = Duration.seconds(5)
 
-    package private(set) var state = MemberState.notMember
-    package private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
+    private(set) var state = MemberState.notMember
+    private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
     /// The probe that passes only if the node is ready and can stand in for another voter.
-    package private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
+    private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
     /// The time at which the node was first ready.
     private var firstReady: Duration?
     /// Whether the node votes, and the change that gave it its vote is complete.
@@ -53,10 +41,8 @@ package struct Readiness {
     /// the next host may be stopped. Afterwards, the failure of one member must not make the others unready.
     private var hasPassedAsVoter = false
 
-    package init() {}
-
     /// - Parameter now: The time on any steady clock.
-    package mutating func record(_ sample: Sample, at now: Duration) {
+    mutating func record(_ sample: Sample, at now: Duration) {
         let status = sample.status
         var reason: String
         (state, reason) = judge(sample)

@@ -1,9 +1,9 @@
-package import RaftCore
+import RaftCore
 import RaftMembership
-package import RaftTracing
+import RaftTracing
 
 /// Logs when a node has lost its standing for longer than an election, and when it has regained it.
-package struct StandingLog {
+struct StandingLog {
     private enum State {
         /// The node has had no standing since its start.
         case starting
@@ -15,12 +15,12 @@ package struct StandingLog {
     private var state = State.starting
 
     /// - Parameter delay: The time for which a loss is not logged.
-    package init(delay: Duration) { self.delay = delay }
+    init(delay: Duration) { self.delay = delay }
 
     /// - Parameters:
     ///   - reason: The reason that the voter's readiness probe gives.
     ///   - now: The time on any steady clock.
-    package mutating func record(_ status: RaftStatus, reason: String, at now: Duration, tracer: RaftTracer) {
+    mutating func record(_ status: RaftStatus, reason: String, at now: Duration, tracer: RaftTracer) {
         let stores = status.standing.stores
         let serves = status.standing.serves
         if stores, serves {

@@ -2,26 +2,24 @@ import RaftCore
 import RaftMembership
 
 /// The facts for operators that a node keeps when the member that has reported them is gone.
-package struct ClusterMemory {
-    package private(set) var times = MaintenanceTimes()
+struct ClusterMemory {
+    private(set) var times = MaintenanceTimes()
     private var deployments: [NodeID: Deployment] = [:]
     private var snapshots: UInt64 = 0
     private var backups: UInt64 = 0
 
-    package init() {}
-
     /// Records the numbers of this node's snapshots and backups. All times are in milliseconds since 1970.
-    package mutating func record(snapshots: UInt64, backups: UInt64, at time: UInt64) {
+    mutating func record(snapshots: UInt64, backups: UInt64, at time: UInt64) {
         if exchange(&self.snapshots, with: snapshots) < snapshots { times.snapshot = time }
         if exchange(&self.backups, with: backups) < backups { times.backup = time }
     }
 
-    package mutating func recordComparison(at time: UInt64) { times.verify = time }
+    mutating func recordComparison(at time: UInt64) { times.verify = time }
 
-    package mutating func recordArchive(upTo time: UInt64) { times.archive = max(times.archive ?? 0, time) }
+    mutating func recordArchive(upTo time: UInt64) { times.archive = max(times.archive ?? 0, time) }
 
     /// Learns from the reports in a view, and returns that view with all that is known.
-    package mutating func complete(_ view: ClusterView, at time: UInt64) -> ClusterView {
+    mutating func complete(_ view: ClusterView, at time: UInt64) -> ClusterView {
         let own = view.own.status
         for report in view.others where report.status.cluster == own.cluster {
             let node = report.status.node

@@ -1,11 +1,11 @@
-package import RaftCore
-package import RaftMembership
+import RaftCore
+import RaftMembership
 
 /// A leader's steps towards skipping an entry: the request, the promises of the members, and the decision (rule C22).
 ///
 /// They depend only on the configuration and the members' statuses, so any leader continues the work of another.
-package struct SkipPolicy: Sendable {
-    package enum Step: Hashable, Sendable {
+struct SkipPolicy: Sendable {
+    enum Step: Hashable, Sendable {
         /// Record these skips, which have the request.
         case request(EntrySkips)
         /// Wait for the promises of these members.
@@ -22,14 +22,14 @@ package struct SkipPolicy: Sendable {
     private let acceptsLoss: Bool
 
     /// - Parameter acceptsLoss: Whether to skip the entry although it may have been acknowledged.
-    package init(for index: LogIndex, acceptsLoss: Bool) {
+    init(for index: LogIndex, acceptsLoss: Bool) {
         self.index = index
         self.acceptsLoss = acceptsLoss
     }
 
     /// Returns the next step.
     /// - Parameter isOverdue: Whether the members have had enough time for their promises.
-    package func step(on leader: RaftStatus, others: [RaftStatus], isOverdue: Bool) -> Step {
+    func step(on leader: RaftStatus, others: [RaftStatus], isOverdue: Bool) -> Step {
         var skips = leader.membership.audit.skips
         guard !skips.decided.contains(index) else { return .done }
         let all = leader.membership.members.map(\.member)

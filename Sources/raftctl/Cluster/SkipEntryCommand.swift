@@ -33,7 +33,7 @@ struct SkipEntryCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let goal: SkipEntry.Goal = cancel ? .cancel : prepare ? .prepare : .skip
+        let goal: SkipGoal = cancel ? .cancel : prepare ? .prepare : .skip
         let client = try global.client(defaultTimeout: .seconds(60))
         let reply = try await asking(isChange: true) { () async throws(RaftError) in
             try await client.call(SkipEntry(LogIndex(index), goal: goal, acceptsLoss: acceptLoss))

@@ -28,7 +28,8 @@ struct CostlyRequestTests {
                 configuration: configuration, registry: try builtins(), tracer: .silent)
             try await node.raft.bootstrap([1: "unix:\(directory)/1.sock"])
             try await node.raft.wait(for: .role(.leader))
-            try await body(node, RaftClientService(raft: node.raft, metrics: node.metrics))
+            try await body(
+                node, RaftClientService(raft: node.raft, metrics: node.metrics, supervisor: node.service.supervisor))
             await node.shutdown()
         }
     }

@@ -156,6 +156,9 @@ extension Mutation {
         case .unboundedQueue, .keepForOfflinePeers: "N4"
         case .believeUnasked, .moveUnchecked: "N6"
         case .redialWithoutPause: "P5"
+        case .readyWithoutServing, .failIdleLiveness, .surveyWithoutTimeout: "H6"
+        case .keepWithoutCompaction, .neverAllowRepair: "H4"
+        case .stopAutopilotAfterFailure: "M13"
         case .recoverInTwoCommits: "Q1"
         case .stampOnlyOwn, .countPause, .countOutage, .continueOtherTerm: "K3"
         case .timerTooEarly, .timerWithoutBrake: "K4"
@@ -178,6 +181,7 @@ extension Mutation {
             .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress, .forgetReadReplica:
             .discovery
         case .trustOneOldVoter: nil
+        case .keepWithoutCompaction, .neverAllowRepair: nil
         default: ["C22": .poison, "H4": .divergence, "H7": .releases, "T4": .releases, "S13": .join][rule]
         }
     }
@@ -192,6 +196,9 @@ extension Mutation {
         case .giveUpVoteForLaterRun: SimulationNeeds([.restores], faults: [.restoreVolumes])
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: SimulationNeeds([.restores])
         case .forgetLaterRuns: SimulationNeeds([.dataLoss], faults: [.rollbackWithMark])
+        case .keepWithoutCompaction, .neverAllowRepair: SimulationNeeds([.divergence])
+        case .readyWithoutServing: SimulationNeeds([.claims])
+        case .stopAutopilotAfterFailure: SimulationNeeds([.autopilot])
         case .stepDownWithoutSuccessor: SimulationNeeds([.sharedStorage])
         case .leadWithHungDisk: SimulationNeeds(faults: [.hangingDisk])
         case .promoteUnfitLearner: SimulationNeeds([.membership], faults: [.changeMembership])

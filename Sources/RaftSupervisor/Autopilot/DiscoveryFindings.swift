@@ -1,12 +1,39 @@
+package import RaftCore
+package import RaftMembership
+
+/// One round of discovery: the listed addresses, and the answer of each.
+package struct DiscoveryRound: Sendable {
+    package typealias Answer = Result<DiscoveredNode, TransportError>
+
+    /// The answer at the address of each host.
+    package var answers: [String: Answer]
+    /// The reason why the list of addresses is missing or incomplete; nil if it is neither.
+    package var failure: String?
+
+    package init(answers: [String: Answer] = [:], failure: String? = nil) {
+        self.answers = answers
+        self.failure = failure
+    }
+
+    var nodes: [DiscoveredNode] { answers.values.compactMap { try? $0.get() } }
+
+    /// The addresses at which no node of this cluster's name has answered, in order, each with its reason.
+    var unanswered: [String] {
+        answers.sorted { $0.key < $1.key }.compactMap { address, answer in
+            if case .failure(let error) = answer { "\(address): \(error)" } else { nil }
+        }
+    }
+}
+
 /// The consequences of one round of discovery: addresses, the next step, and a report for operators (rule N7).
-struct DiscoveryFindings: Sendable {
+package struct DiscoveryFindings: Sendable {
     let status: RaftStatus
     let round: DiscoveryRound
-    let result: DiscoveryResult
+    package let result: DiscoveryResult
     /// The address at which other members reach this node; nil if it is unknown.
-    let ownAddress: String?
+    package let ownAddress: String?
     /// The address of this node in its configuration, which outlasts an outage of DNS.
-    let recordedAddress: String?
+    package let recordedAddress: String?
     /// The autopilot's lower bound of voters; nil if it is off.
     private let minimumVoters: Int?
 
@@ -43,6 +70,26 @@ struct DiscoveryFindings: Sendable {
             return obstacle + (round.nodes.isEmpty ? unansweredSuffix : "")
         }
         return ownAddress == nil ? "discovery does not list this node, and it advertises no address" : nil
+    }
+
+    /// Returns the request that starts a cluster of this node alone.
+    /// - Throws: The reason why it must not.
+    func bootstrapRequest() throws(RaftError) -> Supervisor.Request {
+        guard bootstrapObstacle == nil, let ownAddress else {
+            // DNS often lists new nodes late, and a client retries `notFormed` until its timeout.
+            let isFinal = result.conflict != nil || result.others.contains { $0.cluster != nil }
+            throw RaftError(isFinal ? .formation : .notFormed, "cannot bootstrap: \(bootstrapObstacle ?? "")")
+        }
+        return .bootstrap(address: ownAddress)
+    }
+
+    /// The answers of this process and of its cluster, which hold for as long as their connections last.
+    var reusableAnswers: [String: DiscoveredNode] {
+        // The connection to a host that was replaced may outlive it, and would prolong the conflict.
+        guard result.conflict == nil else { return [:] }
+        return round.answers.compactMapValues { try? $0.get() }.filter { _, node in
+            node.run == result.own.run || node.cluster != nil && node.cluster == result.own.cluster
+        }
     }
 
     /// Whether a pending restore may complete. Until enough empty nodes are found, the old cluster may only be hidden,

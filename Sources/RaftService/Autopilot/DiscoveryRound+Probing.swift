@@ -1,25 +1,10 @@
-/// One round of discovery: the listed addresses, and the answer of each.
-struct DiscoveryRound: Sendable {
-    typealias Answer = Result<DiscoveredNode, TransportError>
+import RaftPlatform
 
+extension DiscoveryRound {
     /// The limit for the listed addresses, and for the hosts behind them.
     static let maximumAddresses = 256
     /// The limit for concurrent lookups and probes, well below those of the transport.
     private static let concurrency = 32
-
-    /// The answer at the address of each host.
-    var answers: [String: Answer] = [:]
-    /// The reason why the list of addresses is missing or incomplete; nil if it is neither.
-    var failure: String?
-
-    var nodes: [DiscoveredNode] { answers.values.compactMap { try? $0.get() } }
-
-    /// The addresses at which no node of this cluster's name has answered, in order, each with its reason.
-    var unanswered: [String] {
-        answers.sorted { $0.key < $1.key }.compactMap { address, answer in
-            if case .failure(let error) = answer { "\(address): \(error)" } else { nil }
-        }
-    }
 
     /// Lists the addresses, resolves their names, and probes each host.
     /// - Parameter known: Answers that still hold, by address. These addresses are not probed.
@@ -60,5 +45,24 @@ struct DiscoveryRound: Sendable {
             for await done in group { values[done.address] = done.value }
             return values
         }
+    }
+}
+
+/// Returns the result of `body`, or cancels it after `timeout`.
+/// - Throws: The error of `body`, or `RaftError` of code `timedOut`.
+private func withTimeout<Value: Sendable>(
+    _ timeout: Duration, _ body: @escaping @Sendable () async throws -> Value
+) async throws -> Value {
+    try await withThrowingTaskGroup(of: Value?.self) { group in
+        group.addTask { try await body() }
+        group.addTask {
+            try await Task.sleep(for: timeout)
+            return nil
+        }
+        defer { group.cancelAll() }
+        guard case let value?? = try await group.next() else {
+            throw RaftError(.timedOut, "there was no result within \(DurationText(timeout))")
+        }
+        return value
     }
 }

@@ -1,0 +1,68 @@
+import RaftCore
+import RaftMembership
+
+/// The procedure of `raftctl verify --keep`, which declares the state of one voter right (rules H4, H9).
+///
+/// The leader lifts that voter's quarantine and makes it the leader. The operator then asks the new leader, which has
+/// the others repaired from its state.
+struct StateKeeping: Procedure {
+    let node: NodeID
+
+    func plan(on view: ClusterView, at time: Supervisor.Time) throws(RaftError) -> [ProcedureStep] {
+        let leader = view.own.status
+        guard leader.role == .leader else { throw leader.notLeaderError }
+        guard leader.membership.kind(of: node) == .voter else {
+            throw RaftError(.changeRejected, "node \(node) is not a voter, so it cannot repair the others")
+        }
+        let recorded = leader.membership.audit
+        let nodes = leader.membership.members.map(\.member.id)
+        guard recorded.isUndecided || nodes.contains(where: recorded.isQuarantined) else {
+            throw RaftError(.changeRejected, "no states are known to diverge: run raftctl verify first")
+        }
+        if recorded.keeps(node, of: leader.membership) { return [.reply(.done)] }
+        if view.reports.contains(where: { $0.status.node == node && $0.status.halt?.cause == .divergence }) {
+            throw RaftError(.changeRejected, "node \(node) has halted for its repair: restart it, and retry")
+        }
+        guard let report = view.reports.first(where: { $0.status.node == node }), report.status.halt == nil,
+            !report.isCorrupt, report.state != .snapshot
+        else {
+            throw RaftError(
+                .changeRejected, "node \(node) is offline, halted, corrupt or far behind: see raftctl status")
+        }
+        // The operator may have inspected a state that a snapshot has replaced since.
+        let found = recorded.isQuarantined(node) ? recorded[node]?.foundAt : nil
+        let originals = view.reports.map(\.status).filter { $0.copiedAt ?? .zero < found ?? recorded.decidedAt }
+            .map(\.node).filter { leader.membership.kind(of: $0) == .voter }
+        guard originals.isEmpty || originals.contains(node) else {
+            throw RaftError(
+                .changeRejected,
+                "a snapshot has replaced the state of node \(node) since the comparison: name the node that has sent "
+                    + "it, or restore the cluster from the file diverged-*.backup of node \(node)")
+        }
+        let overrule = AuditChange(in: leader.term) { audit, status in audit.overrule(node, at: status.lastIndex.next) }
+        guard node == leader.node else {
+            return [.changeAudit(overrule), .submit(.transferLeadership(to: node)), .reply(.askNewLeader)]
+        }
+        let keep = AuditChange(in: leader.term) { audit, status in
+            audit.keep(node, of: status.membership, at: status.lastIndex.next, time: time.ofDay)
+        }
+        return [
+            .changeAudit(overrule),
+            // A leader on probation does not serve, and would hand over again before its snapshot is written.
+            .perform(.audit(.endProbation, under: recorded)),
+            // The chosen state must be durable before any other is replaced, because a replay may not lead to it again.
+            .submit(.compact),
+            .changeAudit(keep),
+            .perform(.audit(.trustState, under: recorded)),
+            .reply(.done),
+        ]
+    }
+}
+
+/// The procedure of `raftctl verify --clear`, which removes the warnings about repaired states (rule H4).
+struct DivergenceClearing: Procedure {
+    func plan(on view: ClusterView, at time: Supervisor.Time) -> [ProcedureStep] {
+        let clear = AuditChange(in: view.own.status.term) { audit, status in audit.clear(in: status.membership) }
+        return [.changeAudit(clear), .reply(.done)]
+    }
+}
