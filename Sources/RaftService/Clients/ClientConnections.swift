@@ -18,7 +18,7 @@ final class ClientConnections {
     /// The parts of streams that the sockets of all connections have not taken yet.
     let unsentParts: UnreadAnswers
     let unfinished: PartialFrames
-    let scheduler: ConnectionScheduler
+    let scheduler: RequestScheduler
     let slowCommands: SlowCommands
     let tally: ClientCounters
     let tracer: RaftTracer
@@ -76,7 +76,7 @@ final class ClientConnections {
         self.calls = calls
         outbox = ReplyOutbox(eventLoop: eventLoop, wakeUps: service.wakeUps)
         slowCommands = SlowCommands(limit: limits.slowCommandTime)
-        scheduler = ConnectionScheduler(on: eventLoop, timeSlice: limits.timeSlice)
+        scheduler = RequestScheduler(on: eventLoop, timeSlice: limits.timeSlice)
         unread = UnreadAnswers(limit: limits.maximumUnreadBytes)
         unsentParts = UnreadAnswers(limit: limits.maximumUnreadBytes)
         unfinished = PartialFrames(

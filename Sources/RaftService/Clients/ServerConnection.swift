@@ -59,7 +59,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) var inFlight = 0
     /// Whether a command is being decoded, or waits in `SlowCommands`. Later requests must not overtake it.
     @exclusivity(unchecked) private var hasWaitingCommand = false
-    /// Whether the connection has work for which `ConnectionScheduler` had no time.
+    /// Whether the connection has work for which `RequestScheduler` had no time.
     @exclusivity(unchecked) private var isWaitingForTimeSlice = false
     /// The answers for whose encoding there was no time. Their sizes count as unread.
     @exclusivity(unchecked) private var waitingAnswers: Deque<(response: ClientResponse, id: UInt64, size: Int)> = []
@@ -198,13 +198,13 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// Goes on with the work for which there was no time.
     func runTimeSlice() {
         isWaitingForTimeSlice = false
-        if case .ended = phase { return closeStreams(atMost: ConnectionScheduler.stepsPerTimeSlice) }
+        if case .ended = phase { return closeStreams(atMost: RequestScheduler.stepsPerTimeSlice) }
         while let (response, id, size) = waitingAnswers.popFirst() {
             encode(response, id: id, size: size)
             if !hub.scheduler.hasTime() { return waitForTimeSlice() }
         }
         guard isOpen else { return }
-        process(atMost: ConnectionScheduler.stepsPerTimeSlice)
+        process(atMost: RequestScheduler.stepsPerTimeSlice)
         readIfWanted()
     }
 

@@ -6,7 +6,7 @@ import RaftCore
 ///
 /// One read can have thousands of requests, one batch can have many megabytes of answers, and one connection can close
 /// with thousands of streams. Used on the event loop.
-final class ConnectionScheduler {
+final class RequestScheduler {
     /// The number of requests, or of streams to close, in one connection's time slice.
     static let stepsPerTimeSlice = 16
 
