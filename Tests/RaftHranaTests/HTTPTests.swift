@@ -236,25 +236,64 @@ struct HTTPTests {
             try Data("read \(Self.abc)".utf8).write(to: URL(filePath: path + "/tokens"))
             let relay = GatewayRelay { bytes, role, _ in await cluster.leader.serveRelayed(bytes, role: role) }
             let gateway = try HranaGateway(cluster.nodes[1], relay: relay, tokensPath: path + "/tokens")
-            let sink = MemorySink()
-            var options = GatewayServer.Options(name: "hrana", addresses: [try RaftAddress("unix:\(path)/audit.sock")])
-            options.listener.sockets.tracer = RaftTracer(sink: sink, level: .notice)
-            let server = GatewayServer(gateway, options)
-            try await server.listen()
-            let running = Task { try await server.run() }
             // Only the leader runs a transaction. The error before the denial must not hide it.
             let body = pipeline(["BEGIN", "wrong", "INSERT INTO t (b) VALUES ('hunter2')"].map { execute($0) })
-            for token in ["hunter2", "abc"] {
-                let request = post(body, Self.last + "authorization: Bearer \(token)\r\n")
-                _ = try await Client(of: path + "/audit.sock", sending: request).statuses()
-            }
-            running.cancel()
-            try await running.value
-            #expect(sink.events.map(\.kind) == [.loginFailed, .callDenied])
-            let fields = sink.events.last?.fields.prefix(3).map(\.value.description)
+            let events = try await auditEvents(of: gateway, in: path, posting: body, tokens: ["hunter2", "abc"])
+            #expect(events.map(\.kind) == [.loginFailed, .callDenied])
+            let fields = events.last?.fields.prefix(3).map(\.value.description)
             #expect(fields == ["uid \(geteuid())", "pid \(getpid())", "token ba7816bf"])
-            #expect(!"\(sink.events)".contains("hunter2"))
+            #expect(!"\(events)".contains("hunter2"))
         }
+    }
+
+    @Test(
+        "The client's own member logs each request with PRAGMA limit_factor, and its outcome (N3, W11)",
+        arguments: [
+            ([execute("PRAGMA limit_factor = 2")], false, ["done"]),
+            ([execute("PRAGMA limit_factor = 101")], false, ["rejected"]),
+            // Only the leader runs a transaction, or stores SQL.
+            (["BEGIN", "PRAGMA limit_factor = 2", "PRAGMA limit_factor = 0"].map { execute($0) }, false, ["done"]),
+            ([store("PRAGMA limit_factor = 2", as: 1), #"{"type":"sequence","sql_id":1}"#], false, ["done"]),
+            ([store("PRAGMA limit_factor = 2", as: 1), #"{"type":"sequence","sql_id":1}"#], true, ["unknown"]),
+            ([execute("BEGIN"), execute("PRAGMA limit_factor = 2")], true, ["unknown"]),
+            ([execute("BEGIN"), insert], false, []), ([execute("BEGIN"), insert], true, []),
+        ] as [([String], Bool, [String])])
+    func auditedPragma(operations: [String], isResponseLost: Bool, outcomes: [String]) async throws {
+        try await Cluster.run { cluster in
+            let path = cluster.directory.path
+            try Data("operate \(Self.abc)".utf8).write(to: URL(filePath: path + "/tokens"))
+            let relay = GatewayRelay { bytes, role, _ throws(RaftError) in
+                let reply = await cluster.leader.serveRelayed(bytes, role: role)
+                if isResponseLost { throw RaftError(.cancelled, "the client has gone", outcome: .unknown) }
+                return reply
+            }
+            let gateway = try HranaGateway(cluster.nodes[1], relay: relay, tokensPath: path + "/tokens")
+            let body = pipeline(operations + [closeStream])
+            let events = try await auditEvents(of: gateway, in: path, posting: body, tokens: ["abc"])
+            #expect(events.allSatisfy { $0.kind == .operationCompleted })
+            let client = ["uid \(geteuid())", "pid \(getpid())", "token ba7816bf"]
+            #expect(events.map { $0.fields.prefix(4).map(\.value.description) } == outcomes.map { client + [$0] })
+        }
+    }
+
+    /// Posts a body once with each token, and returns the records of the gateway's server.
+    private func auditEvents(of gateway: HranaGateway, in directory: String, posting body: String, tokens: [String])
+        async throws -> [TraceEvent]
+    {
+        let sink = MemorySink()
+        let socket = directory + "/audit.sock"
+        var options = GatewayServer.Options(name: "hrana", addresses: [try RaftAddress("unix:\(socket)")])
+        options.listener.sockets.tracer = RaftTracer(sink: sink, level: .notice)
+        let server = GatewayServer(gateway, options)
+        try await server.listen()
+        let running = Task { try await server.run() }
+        for token in tokens {
+            let request = post(body, Self.last + "authorization: Bearer \(token)\r\n")
+            _ = try await Client(of: socket, sending: request).statuses()
+        }
+        running.cancel()
+        try await running.value
+        return sink.events
     }
 
     /// The SHA-256 hashes of `abc` and `def`.

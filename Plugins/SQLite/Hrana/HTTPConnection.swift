@@ -3,6 +3,7 @@ import NIOCore
 import NIOHTTP1
 import RaftCore
 import RaftDaemon
+import RaftSQLite
 
 /// The connection of one client. It serves requests one at a time, in order. Used on its event loop.
 ///
@@ -258,6 +259,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         } else {
             call.end()
         }
+        if let outcome = response.audited { recordOperation(of: exchange, outcome) }
         guard let context else { return }
         meter.addSent(bytes: response.body.count)
         phase = .sending
@@ -285,6 +287,18 @@ final class HTTPConnection: ChannelDuplexHandler {
         audit?.recordDenial(
             of: String(exchange.head.uri.prefix { $0 != "?" }), user: Tokens.name(in: exchange.head.headers),
             reason: reason)
+    }
+
+    /// Logs a request with statements that need the role `operate`. An error's text is left out: it may quote them.
+    private func recordOperation(of exchange: Exchange, _ outcome: AuditedOutcome) {
+        let failure: (isUnknown: Bool, reason: String)? =
+            switch outcome {
+            case .done: nil
+            case .unknown: (true, "the request may or may not have run it")
+            case .rejected: (false, "the statement has failed")
+            }
+        audit?.recordOperation(
+            SQLBatch([]).auditSummary, user: Tokens.name(in: exchange.head.headers), failure: failure)
     }
 
     /// Returns the head and the body in one buffer, so that they take one system call and one record of TLS.

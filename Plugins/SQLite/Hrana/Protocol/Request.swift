@@ -1,4 +1,5 @@
 #if SQLite
+import RaftCore
 import RaftSQLite
 
 /// The path to which a client posts a request.
@@ -123,6 +124,21 @@ struct Request {
     /// that it has not.
     var mayRepeatCommit: Bool { baton?.isHeld == true && baton?.state.hasLostTransaction == true && mayCommit }
 
+    /// Whether a statement may need the role `operate`. Only its stream knows the text of a stored one.
+    var mayNeedOperator: Bool {
+        func mayNeedOperator(_ text: Text) -> Bool {
+            if case .sql(let sql) = text { SQLStatement(sql).needsOperator } else { true }
+        }
+        return ((try? operations.get()) ?? []).contains { operation in
+            switch operation {
+            case .execute(let statement): mayNeedOperator(statement.text)
+            case .batch(let steps): steps.contains { mayNeedOperator($0.statement.text) }
+            case .sequence(let text): mayNeedOperator(text)
+            case .describe, .storeSQL, .closeSQL, .getAutocommit, .close: false
+            }
+        }
+    }
+
     /// The effect of each statement, nil for a stored one, and whether no condition can skip it in autocommit mode.
     private var effects: [(effect: ReplicatedConnection.Effect?, isCertain: Bool)] {
         func effect(of text: Text) -> ReplicatedConnection.Effect? {
@@ -147,6 +163,11 @@ struct Request {
         }
         return effects
     }
+}
+
+extension SQLStatement {
+    /// Whether the statement needs the role `operate` if it writes.
+    var needsOperator: Bool { SQLiteMachine.traits(of: SQLBatch([self], time: 0)).role == .operate }
 }
 
 // Keys come in any order, so each function collects them before it looks at `type`.

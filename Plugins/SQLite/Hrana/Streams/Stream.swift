@@ -28,6 +28,8 @@ struct Stream {
     private var interruption: HranaError?
     /// The error of all statements, if this stream only stands in for one that is missing or out of reach.
     var outage: HranaError?
+    /// The outcome of the current request's statements that need the role `operate`; nil if none has run.
+    private(set) var audited: AuditedOutcome?
 
     init(_ connection: ReplicatedConnection, storingUpTo limit: Int, in budget: MemoryBudget) {
         self.connection = connection
@@ -45,6 +47,7 @@ struct Stream {
         self.role = role
         expandableBytes = bytes
         searchableBytes = bytes
+        audited = nil
         interruption = nil
     }
 
@@ -108,13 +111,22 @@ struct Stream {
         }
         if let interruption, effect != .read { throw interruption }
         do {
-            return try await connection.execute(statement, as: role)
+            let result = try await connection.execute(statement, as: role)
+            if effect == .write { audit([statement], as: .done) }
+            return result
         } catch {
+            if effect == .write { audit([statement], as: AuditedOutcome(of: error)) }
             if effect == .begin || effect == .write && wasInTransaction, await connection.isAutocommit {
                 interruption = HranaError(error)
             }
             throw HranaError(error)
         }
+    }
+
+    /// Keeps the outcome of writes for the audit log, if they need the role `operate`. A denial has its own record.
+    private mutating func audit(_ statements: [SQLStatement], as outcome: AuditedOutcome) {
+        guard role == .operate, statements.contains(where: \.needsOperator) else { return }
+        if outcome.rawValue >= audited?.rawValue ?? 0 { audited = outcome }
     }
 
     private mutating func statements(in script: Request.Text) async throws(HranaError) -> [String] {
@@ -228,6 +240,7 @@ struct Stream {
         do {
             results = try await connection.execute(transaction: statements, as: role)
         } catch {
+            audit(statements, as: AuditedOutcome(of: error))
             // No step has a result, so the first one gets the error. Their conditions then skip the others.
             interruption = HranaError(error)
             output.write(HranaError(error), ofStep: steps.startIndex)
@@ -235,6 +248,7 @@ struct Stream {
             return true
         }
         guard let results else { return false }
+        audit(statements, as: .done)
         for (index, var result) in zip(steps.indices, results) {
             if !steps[index].statement.wantsRows {
                 result.rows = []

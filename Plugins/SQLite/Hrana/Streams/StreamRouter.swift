@@ -76,10 +76,10 @@ final class StreamRouter: Sendable {
                 do {
                     let reply = try await relay.send([endpoint.rawValue] + body, role: role, to: id)
                     if let response = await accept(reply, from: id, memory: memory) { return response }
-                    let error = Self.error(ofLost: request, because: "the leader's response was dropped")
-                    return await fail(request, with: error, memory: memory)
+                    let reason = "the leader's response was dropped"
+                    return await fail(lost: request, of: role, because: reason, memory: memory)
                 } catch  where error.outcome != .rejected {
-                    return await fail(request, with: Self.error(ofLost: request, because: "\(error)"), memory: memory)
+                    return await fail(lost: request, of: role, because: "\(error)", memory: memory)
                 } catch  where error.code == .tooLarge {
                     if let baton = request.baton, baton.state.hasLostTransaction {
                         await closeStream(of: baton, on: id)
@@ -127,7 +127,9 @@ final class StreamRouter: Sendable {
         for operation in operations { await stream.run(operation, into: &output) }
         // The client will never get the baton, and others may wait for the write lock.
         if Task.isCancelled { await stream.close() }
-        return output.finish(baton: stream.isClosed ? nil : await suspend(stream))
+        var response = output.finish(baton: stream.isClosed ? nil : await suspend(stream))
+        response.audited = stream.audited
+        return response
     }
 
     private func takeStream(for request: Request) -> Stream? {
@@ -188,10 +190,18 @@ final class StreamRouter: Sendable {
         await Task { _ = try? await relay.send(close, role: .read, to: leader) }.value
     }
 
-    /// Returns the error for a request that the leader may have run.
-    private static func error(ofLost request: Request, because reason: String) -> HranaError {
-        guard request.mayCommit else { return HranaError(busy: "the leader's response was lost; nothing is committed") }
-        return HranaError(.outcomeUnknown, "the outcome is unknown: \(reason)")
+    /// Answers a request that the leader may have run.
+    private func fail(lost request: Request, of role: ClientRole, because reason: String, memory: MemoryBudget.Share)
+        async -> Response
+    {
+        let error =
+            request.mayCommit
+            ? HranaError(.outcomeUnknown, "the outcome is unknown: \(reason)")
+            : HranaError(busy: "the leader's response was lost; nothing is committed")
+        var response = await fail(request, with: error, memory: memory)
+        // Otherwise an operator could avoid the record by disconnecting.
+        if role == .operate, request.mayNeedOperator { response.audited = .unknown }
+        return response
     }
 
     /// Answers in place of the leader: each statement fails, and a transaction that was open is lost.

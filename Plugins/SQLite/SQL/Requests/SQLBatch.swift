@@ -39,6 +39,11 @@ extension SQLBatch: RetryComparable {
     public var withoutVolatileParts: SQLBatch { SQLBatch(statements, time: 0) }
 }
 
+extension SQLBatch: AuditedCommand {
+    /// The only reason for which a batch needs the role `operate`. The audit log has no SQL.
+    public var auditSummary: String { "SQL with PRAGMA limit_factor" }
+}
+
 extension SQLBatch: CustomStringConvertible {
     /// The statements without parameters and comments, and with `?` for each literal, because values may be secret.
     public var description: String {
