@@ -47,6 +47,8 @@ struct SocketChannels: ChannelProvider {
         let address = try RaftAddress(address)
         var listener = SocketListener.Options()
         listener.tcp = .failover
+        listener.throttlesUntilHello = true
+        listener.isFairAmongHosts = true
         listener.allowInsecureTCP = options.allowInsecureTCP
         listener.certificates = certificates
         listener.maximumConnections = options.connections.maximumConnections

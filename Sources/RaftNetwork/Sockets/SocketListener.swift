@@ -22,6 +22,12 @@ package enum SocketListener {
         /// Whether a TCP connection waits in the kernel until its first bytes arrive, for some seconds at most. It
         /// then needs no slot while it is silent. Only for protocols in which the client speaks first.
         package var waitsForFirstBytes = false
+        /// Whether a connection is throttled, also without TLS, until the protocol reports its hello to
+        /// ``HandshakeThrottle``. For the ports on the driver's event loop (rule P6).
+        package var throttlesUntilHello = false
+        /// Whether the handshakes of different hosts are served round robin, and accepting does not wait for them. Only
+        /// for a port with few rightful connections, because a burst of them could then evict its own first ones.
+        package var isFairAmongHosts = false
         /// The timeouts of accepted TCP connections.
         package var tcp = TCPOptions.client
         /// Whether connections wait in the kernel until `Listener.resume()`.
@@ -59,6 +65,8 @@ package enum SocketListener {
     /// The number of connections that wait to be accepted. Large, because a socket of a service manager also collects
     /// them while the node restarts.
     private static let backlog: CInt = 4096
+    /// The number of waiting steps at which a host's new connections are closed. Accepting does not wait for them.
+    private static let maximumStepsOfHost = 4096
 
     /// Listens on `address`.
     ///
@@ -94,6 +102,18 @@ package enum SocketListener {
         let isUnix = UnixSocketAddress(address) != nil
         if options.waitsForFirstBytes, !isUnix { Platform.deferAccept(on: descriptor, seconds: 3) }
         let allowed = options.allowedUserIDs
+        let throttled: HandshakeThrottle.Handshake? = options.throttlesUntilHello ? .hello : tls == nil ? nil : .tls
+        @Sendable func throttle(_ channel: any Channel) throws {
+            guard let throttled, let port = channel.parent else { return }
+            let host = options.isFairAmongHosts ? channel.remoteAddress?.ipAddress : nil
+            let queue = ConnectionScheduler.Queue(port: port, host: host, on: channel.eventLoop)
+            if let host, queue.count >= Self.maximumStepsOfHost {
+                let reason = "\(host) opens connections faster than they can be served"
+                rejected(reason, host)
+                throw TransportError(reason)
+            }
+            try channel.pipeline.syncOperations.addHandler(HandshakeThrottle(through: throttled, in: queue))
+        }
         let acceptingLoop = eventLoops.next()
         @Sendable func accept(on descriptor: CInt, isPaused: Bool) -> EventLoopFuture<any Channel> {
             ServerBootstrap(group: acceptingLoop, childGroup: eventLoops).serverChannelOption(
@@ -105,16 +125,21 @@ package enum SocketListener {
                 // retry.
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
-                    if let tls { try channel.pipeline.syncOperations.addHandler(AcceptThrottle(tls)) }
+                    if throttled != nil { try channel.pipeline.syncOperations.addHandler(AcceptThrottle()) }
                 }
             }
             .childChannelInitializer { channel in
                 guard isUnix else {
-                    return options.tcp.apply(to: channel).flatMapThrowing { try tls?.secure(channel) }
-                        .flatMap { _ in initializer(channel) }
+                    return options.tcp.apply(to: channel).flatMapThrowing {
+                        try throttle(channel)
+                        try tls?.secure(channel)
+                    }.flatMap { initializer(channel) }
                 }
                 return PeerCredentials.of(channel).flatMap { credentials in
-                    if credentials.isAllowed(allowedUserIDs: allowed) { return initializer(channel) }
+                    if credentials.isAllowed(allowedUserIDs: allowed) {
+                        return channel.eventLoop.makeCompletedFuture { try throttle(channel) }
+                            .flatMap { initializer(channel) }
+                    }
                     // Without the id of the process, so that repeated attempts of one program have the same text.
                     let reason = "a process of user \(credentials.userID) may not connect to \(address)"
                     rejected(reason, nil)

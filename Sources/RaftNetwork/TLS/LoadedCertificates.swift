@@ -112,8 +112,8 @@ struct LoadedCertificates: Sendable {
         let gate = TLSGate(
             tls, certificates, verification: verification, expiry: expiry, replacements: replacements,
             listener: listener)
-        guard let listener else { return [tls, WriteSplitter(), gate] }
-        return [HandshakeThrottle(before: gate, of: listener), tls, WriteSplitter(), gate]
+        guard listener != nil else { return [tls, WriteSplitter(), gate] }
+        return [HandshakeSizeLimit(before: gate), tls, WriteSplitter(), gate]
     }
 
     // MARK: Loading

@@ -35,7 +35,8 @@ final class TLSGate: ChannelInboundHandler {
     private var isNotified = false
     /// The IP address of the other end.
     private var other = "the other end"
-    private var timer: Scheduled<Void>?
+    private var queue: ConnectionScheduler.Queue?
+    private var timer: ConnectionScheduler.Timer?
 
     init(
         _ tls: NIOSSLHandler, _ certificates: Certificates, verification: Verification, expiry: Expiry,
@@ -54,8 +55,9 @@ final class TLSGate: ChannelInboundHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         if let address = context.remoteAddress?.ipAddress { other = address }
+        queue = ConnectionScheduler.Queue(of: context.channel)
         // Cancelled at the end at the latest.
-        schedule(context, in: TimeAmount(listener?.timeout ?? .seconds(5))) { [self] in
+        schedule(in: TimeAmount(listener?.timeout ?? .seconds(5))) { [self] in
             fail(context, "has not completed the TLS handshake in time")
         }
         listener?.handshakes.append(context.channel, of: self)
@@ -78,8 +80,9 @@ final class TLSGate: ChannelInboundHandler {
         guard let client = identifyOtherEnd(context) else { return }
         phase = .open
         listener?.handshakes.remove(self)
+        HandshakeThrottle.complete(.tls, on: context.channel)
         // At another moment for each connection, as all could have been made at once.
-        schedule(context, in: .nanoseconds(.random(in: 0...pause.nanoseconds))) { [self] in check(context) }
+        schedule(in: .nanoseconds(.random(in: 0...pause.nanoseconds))) { [self] in check(context) }
         if let negotiated { context.fireUserInboundEventTriggered(NegotiatedProtocol(name: negotiated)) }
         if listener != nil, case .certified(let name?, _, _) = client {
             context.fireUserInboundEventTriggered(CommonName(name: name))
@@ -197,7 +200,7 @@ final class TLSGate: ChannelInboundHandler {
         if let rejection = path?.distrust(by: certificates.authorities) { return fail(context, rejection) }
         end = end ?? certificates.end(ofConnectionsAfter: replacements)
         guard let end else {
-            guard now > expiry.time else { return schedule(context, in: pause) { [self] in check(context) } }
+            guard now > expiry.time else { return schedule(in: pause) { [self] in check(context) } }
             return fail(
                 context,
                 "must not trust the certificate of \(certificates.ownerName), \(certificates.files.certificate), "
@@ -209,15 +212,15 @@ final class TLSGate: ChannelInboundHandler {
         let left: Duration = min(.nanoseconds(untilEnd), .seconds(expiry.time - now))
         guard left > .zero else { return context.close(promise: nil) }
         let isDue = left <= notice
-        schedule(context, in: min(pause, TimeAmount(isDue ? left : left - notice))) { [self] in check(context) }
+        schedule(in: min(pause, TimeAmount(isDue ? left : left - notice))) { [self] in check(context) }
         guard isDue, !isNotified else { return }
         isNotified = true
         context.fireUserInboundEventTriggered(CertificateEvent.replaced(closesIn: left))
     }
 
-    private func schedule(_ context: ChannelHandlerContext, in time: TimeAmount, _ body: @escaping () -> Void) {
+    private func schedule(in time: TimeAmount, _ body: @escaping () -> Void) {
         timer?.cancel()
-        timer = context.eventLoop.assumeIsolated().scheduleTask(in: time, body)
+        timer = queue?.schedule(in: time, body)
     }
 
     // MARK: End
@@ -237,11 +240,11 @@ final class TLSGate: ChannelInboundHandler {
     }
 
     private func ended() {
+        if phase == .handshake { listener?.handshakes.remove(self) }
         phase = .ended
         timer?.cancel()
         timer = nil
         certificates.removeChannel(of: self)
-        listener?.handshakes.remove(self)
     }
 }
 #endif

@@ -43,9 +43,11 @@ package struct TLSListener: Sendable {
         handshakes = HandshakeQueue(limit: maximumHandshakes)
     }
 
-    /// Adds TLS to an accepted channel. Call it on the event loop, before other handlers are added.
+    /// Adds TLS to an accepted channel. Call it on the event loop, before the protocol's handlers are added.
     package func secure(_ channel: any Channel) throws {
-        try channel.pipeline.syncOperations.addHandler(FirstBytesHandler { handshakes.recordFirstBytes(of: $0) })
+        // In front of a throttle, because a connection whose bytes wait there is not silent.
+        let firstBytes = FirstBytesHandler { handshakes.recordFirstBytes(of: $0) }
+        try channel.pipeline.syncOperations.addHandler(firstBytes, position: .first)
         try certificates.addHandlers(to: channel, listener: self)
     }
 }

@@ -91,6 +91,7 @@ package struct ClientLimits: Hashable, Sendable {
             names: ("a client", "clients"), overflow: .reject(advice: "close some, or use another node"))
         // Rejected connections stay open until the client has read the reason, so their number is limited too.
         options.sockets.maximumConnections = effectiveSockets
+        options.sockets.throttlesUntilHello = true
         options.sockets.certificates = certificates
         options.sockets.allowInsecureTCP = allowInsecureTCP
         options.sockets.allowedUserIDs = allowedUserIDs

@@ -84,10 +84,12 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// Whether the audit log says that the client reads entries. An archiver does so several times a second.
     let hasReadEntries = Atomic(false)
     let unread: UnreadAnswers
-    private var deadline: Scheduled<Void>?
+    /// The queue for the steps that open and close this connection.
+    private let lifecycle: ConnectionScheduler.Queue
+    private var deadline: ConnectionScheduler.Timer?
     private var memberCheck: Scheduled<Void>?
     private var retirement = Retirement.notBegun
-    private var retirementTimer: Scheduled<Void>?
+    private var retirementTimer: ConnectionScheduler.Timer?
     /// The greatest frame length that this client accepts.
     private(set) var peerMaximumLength = ClientProtocol.maximumHandshakeLength
 
@@ -97,6 +99,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         self.isFromMember = isFromMember
         owner = connection.owner
         role = connection.owner?.role ?? .operate
+        lifecycle = ConnectionScheduler.Queue(of: connection.channel)
         unread = UnreadAnswers(limit: hub.limits.pausingUnsentBytes, all: hub.unread)
     }
 
@@ -111,7 +114,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
             PeerCredentials.of(context.channel).assumeIsolated().whenSuccess { [self] in client = .process($0) }
         }
         if hub.isDraining { return reject(Goodbye(.stopping, "this node is shutting down")) }
-        deadline = hub.eventLoop.assumeIsolated().scheduleTask(in: hub.limits.helloTimeout.timeAmount) { [self] in
+        deadline = lifecycle.schedule(in: hub.limits.helloTimeout.timeAmount) { [self] in
             reject(Goodbye(.late, "the handshake timed out"))
         }
     }
@@ -138,12 +141,13 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .replaced(let time)? = event as? CertificateEvent { retire(within: time) }
         if event is ChannelShouldQuiesceEvent { drain() }
+        if case .inputClosed? = event as? ChannelEvent { closeAfterClient() }
         context.fireUserInboundEventTriggered(event)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A reset is handled like a normal close.
-        context.close(promise: nil)
+        // After a reset, the farewell of TLS would only take time, and thousands of resets can arrive together.
+        connection.close()
     }
 
     func channelInactive(context: ChannelHandlerContext) { ended() }
@@ -213,7 +217,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     private func process() {
-        // Only requests wait for a time slice. A hello is cheap, and has a deadline.
+        // Only requests wait here. A hello has waited in `HandshakeThrottle`.
         if isOpen, !isPaused, decoder.heldBytes > 0, !hub.scheduler.begin() { waitForTimeSlice() }
         process(atMost: .max)
     }
@@ -255,6 +259,11 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         deadline?.cancel()
         deadline = nil
         phase = .answering
+        if !isFromMember {
+            HandshakeThrottle.complete(.hello, on: connection.channel)
+            // Otherwise SwiftNIO closes the socket as soon as the client does. See `closeAfterClient`.
+            try? connection.channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
+        }
         peerMaximumLength = hello.maximumFrameLength
         // A request is relayed once, so that it cannot go round while members disagree about the leader.
         allowsRelay = !hello.isDirect && !isFromMember
@@ -441,11 +450,22 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// as long as a change of the membership, and needs the other half.
     private func retire(within time: Duration) {
         retirement = .waitingForIdle
-        retirementTimer = hub.eventLoop.assumeIsolated().scheduleTask(in: (time / 2).timeAmount) { [self] in
+        retirementTimer = lifecycle.schedule(in: (time / 2).timeAmount) { [self] in
             retirement = .notReading
             leaveIfIdle()
         }
         leaveIfIdle()
+    }
+
+    /// Stops the work of a client that has closed its end, and closes the socket when there is time for that: thousands
+    /// of clients can disconnect at once (rule P6).
+    private func closeAfterClient() {
+        ended()
+        lifecycle.run { [connection] in
+            // The first call sends the farewell of TLS, and the second one does not wait for an answer.
+            connection.channel.close(promise: nil)
+            connection.close()
+        }
     }
 
     /// Closes the connection immediately.
@@ -480,7 +500,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         context.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenComplete { _ in
             context.close(mode: .output, promise: nil)
         }
-        deadline = hub.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] in abandon() }
+        deadline = lifecycle.schedule(in: .seconds(1)) { [self] in abandon() }
         if isReadWanted {
             isReadWanted = false
             context.read()

@@ -41,7 +41,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     /// The hello that waits for an answer. Nil unless the phase is `verifying`.
     private var unanswered: (hello: Hello, isForRelay: Bool)?
     private var context: ChannelHandlerContext?
-    private var deadline: Scheduled<Void>?
+    private var deadline: ConnectionScheduler.Timer?
     private var decoder: FrameDecoder
     /// The envelopes of the bytes that are being read: they are delivered together.
     private var inbound: [Envelope] = []
@@ -113,7 +113,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         guard peers.connected(self) else { return close() }
         let timeout = TimeAmount(peers.options.handshakeTimeout)
         // Cancelled at the end at the latest. A weak reference would make each retain of this object slow.
-        deadline = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [self] in handshakeTimedOut() }
+        deadline = ConnectionScheduler.Queue(of: context.channel).schedule(in: timeout) { [self] in handshakeTimedOut()
+        }
         if case .outgoing(let id, _) = origin { sendHello(id) }
         context.fireChannelActive()
     }
@@ -273,6 +274,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             // A hello that expects node 0 asks who is here. The rejection is the answer, and not worth a report.
             return reject(rejection, isReported: remote.expected != 0)
         }
+        if let context { HandshakeThrottle.complete(.hello, on: context.channel) }
         guard !isOutgoing, let connector = peers.connector(toVerify: remote) else {
             return try accept(remote, isForRelay: isForRelay)
         }
@@ -411,7 +413,9 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         outbound.window = nil
         // A peer that does not read any more cannot keep it open.
         let timeout = TimeAmount(peers.options.handshakeTimeout)
-        deadline = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in self?.close() }
+        deadline = ConnectionScheduler.Queue(of: context.channel).schedule(in: timeout) { [weak self] in
+            self?.close()
+        }
         flush()
     }
 

@@ -8,9 +8,9 @@ import Testing
 @testable import RaftNetwork
 
 /// The clock of the event loop stands still during a step, so a time slice always ends by its number of steps.
-@Suite("TLS handshakes share their event loop with the driver")
-struct HandshakeSchedulerTests {
-    private static let slice = HandshakeScheduler.timeSlice.steps
+@Suite("Connections open and close on the event loop of the driver")
+struct ConnectionSchedulerTests {
+    private static let slice = ConnectionScheduler.timeSlice.steps
 
     private let directory: TemporaryDirectory
     private let certificates: Certificates
@@ -30,10 +30,15 @@ struct HandshakeSchedulerTests {
         TLSListener(certificates, admit: { _ in nil }, rejected: { [log] reason, _ in log.add(reason) })
     }
 
+    private func queue(of listener: TLSListener) -> ConnectionScheduler.Queue {
+        ConnectionScheduler.Queue(port: listener.handshakes, on: loop)
+    }
+
     /// Returns both ends of a connection on which no byte has arrived yet.
     private func connect(to listener: TLSListener) throws -> (client: EmbeddedChannel, server: EmbeddedChannel) {
         let ends = (client: EmbeddedChannel(loop: loop), server: EmbeddedChannel(loop: loop))
         try certificates.secureClient(ends.client)
+        try ends.server.pipeline.syncOperations.addHandler(HandshakeThrottle(through: .tls, in: queue(of: listener)))
         try listener.secure(ends.server)
         try ends.server.pipeline.syncOperations.addHandler(HandshakeTests.Talker(log, isServer: true))
         for end in [ends.client, ends.server] {
@@ -53,8 +58,8 @@ struct HandshakeSchedulerTests {
     }
 
     /// Uses up the time slice, and queues further steps that do nothing.
-    private func crowd(_ listener: TLSListener, waiting: Int = 0) {
-        for _ in 0..<Self.slice + waiting { HandshakeScheduler.run(on: loop, for: listener) {} }
+    private func crowd(_ queue: ConnectionScheduler.Queue, waiting: Int = 0) {
+        for _ in 0..<Self.slice + waiting { queue.run {} }
     }
 
     private func pause() { loop.advanceTime(by: .nanoseconds(2 * Int64(TimeBudget.halfPause))) }
@@ -87,7 +92,7 @@ struct HandshakeSchedulerTests {
     func member() throws {
         let (client, server) = try connect(to: makeListener())
         defer { close([client, server]) }
-        crowd(makeListener(), waiting: 10 * Self.slice)
+        crowd(queue(of: makeListener()), waiting: 10 * Self.slice)
         try deliver(from: client, to: server)
         pause()
         #expect(try deliver(from: server, to: client))
@@ -113,13 +118,57 @@ struct HandshakeSchedulerTests {
         try deliver(from: client, to: server)
         try deliver(from: server, to: client)
         client.writeAndFlush(ByteBuffer(string: "hello"), promise: nil)
-        crowd(listener)
+        crowd(queue(of: listener))
         try deliver(from: client, to: server)
         server.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         #expect(log.lines.isEmpty)
         pause()
         #expect(log.lines == ["raft://test/members/1", "hello"])
         #expect(!server.isActive)
+    }
+
+    @Test("Connections that close before their handshake are closed in time slices (P6)")
+    func closingStrangers() throws {
+        let queue = queue(of: makeListener())
+        let channels = (0..<2 * Self.slice).map { _ in
+            EmbeddedChannel(handler: HandshakeThrottle(through: .hello, in: queue), loop: loop)
+        }
+        defer { close(channels) }
+        for channel in channels {
+            channel.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil)
+            #expect(try channel.syncOptions?.getOption(.allowRemoteHalfClosure) == true)
+            channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        }
+        #expect(channels.count(where: \.isActive) == Self.slice)
+        pause()
+        #expect(channels.count(where: \.isActive) == 0)
+    }
+
+    @Test("Timeouts that expire together run in time slices, unless they are cancelled while they wait (P6)")
+    func timeouts() {
+        let queue = queue(of: makeListener())
+        defer { close([]) }
+        var expired = 0
+        let timers = (0..<2 * Self.slice).map { _ in queue.schedule(in: .seconds(1)) { expired += 1 } }
+        loop.advanceTime(by: .seconds(1))
+        #expect(expired == Self.slice)
+        timers.last?.cancel()
+        pause()
+        #expect(expired == timers.count - 1)
+    }
+
+    @Test("The timers and handlers of connections that are reset together are freed in time slices (P6)")
+    func resets() throws {
+        struct WeakGate { weak var gate: TLSGate? }
+        let listener = makeListener()
+        let links = try (0..<2 * Self.slice).map { _ in try connect(to: listener) }
+        defer { close(links.map(\.client)) }
+        let gates = try links.map { WeakGate(gate: try $0.server.pipeline.syncOperations.handler(type: TLSGate.self)) }
+        for link in links { link.server.closeSocket() }
+        loop.run()
+        #expect(gates.count { $0.gate != nil } == Self.slice)
+        pause()
+        #expect(gates.count { $0.gate != nil } == 0)
     }
 
     private final class ReadCounter: ChannelOutboundHandler {
@@ -132,11 +181,10 @@ struct HandshakeSchedulerTests {
 
     @Test("A port accepts further connections only after its waiting handshakes have run")
     func accepting() throws {
-        let listener = makeListener()
         let reads = ReadCounter()
-        let socket = EmbeddedChannel(handlers: [reads, AcceptThrottle(listener)], loop: loop)
+        let socket = EmbeddedChannel(handlers: [reads, AcceptThrottle()], loop: loop)
         defer { close([socket]) }
-        crowd(listener, waiting: Self.slice)
+        crowd(ConnectionScheduler.Queue(port: socket, on: loop), waiting: Self.slice)
         socket.read()
         pause()
         #expect(reads.count == 0)
