@@ -48,4 +48,31 @@ struct StrangerTests {
         #expect(position < 5 * ConnectionScheduler.timeSlice.steps)
         await socket.closeCompletely()
     }
+
+    @Test("A host whose handshakes wait gets no further connection, and another host does (P6)")
+    func crowdedHost() async throws {
+        let environment = EventLoopEnvironment()
+        defer { environment.driverQueue.stop() }
+        let loop = environment.eventLoop
+        let arrivals = Arrivals()
+        let socket = try await SocketChannels(options: .allowingTCP, tracer: .silent, queue: environment.serialQueue)
+            .listen(on: "tcp:127.0.0.1:0", eventLoop: loop) { $0.pipeline.addHandler(arrivals) }
+        let address = try #require(socket.localAddress)
+        func connect(from host: String) async throws -> any Channel {
+            try await ClientBootstrap(group: loop).bind(to: try SocketAddress(ipAddress: host, port: 0))
+                .connect(to: address).get()
+        }
+        try await loop.submit {
+            // Each time slice runs a few of them, and is followed by a pause.
+            let queue = ConnectionScheduler.Queue(port: socket, host: "127.0.0.1", on: loop)
+            for _ in 0..<200_000 { queue.run {} }
+        }.get()
+        let stranger = try await connect(from: "127.0.0.1")
+        #expect(await eventually { !stranger.isActive })
+        #expect(arrivals.connections.load(ordering: .relaxed) == 0)
+        let member = try await connect(from: "127.0.0.2")
+        #expect(await eventually { arrivals.connections.load(ordering: .relaxed) == 1 })
+        try await member.close()
+        await socket.closeCompletely()
+    }
 }

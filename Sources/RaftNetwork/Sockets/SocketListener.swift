@@ -65,8 +65,9 @@ package enum SocketListener {
     /// The number of connections that wait to be accepted. Large, because a socket of a service manager also collects
     /// them while the node restarts.
     private static let backlog: CInt = 4096
-    /// The number of waiting steps at which a host's new connections are closed. Accepting does not wait for them.
-    private static let maximumStepsOfHost = 4096
+    /// The number of waiting steps at which a host's new connections are closed, because accepting does not wait for
+    /// them. It is well below the limit of handshakes, so that a host's later connections do not evict its earlier ones.
+    private static let maximumStepsOfHost = 64
 
     /// Listens on `address`.
     ///
