@@ -108,6 +108,18 @@ struct ProcedureTests {
         #expect(leader.error?.code == .snapshotFailed)
     }
 
+    @Test("A replaced state can be kept if the only voter with its own is corrupt (H4)", arguments: [false, true])
+    func onlyOriginal(isCorrupt: Bool) throws {
+        var own = MemberReport(try Leader().status, state: .ready)
+        var original = own
+        own.status.copiedAt = 6
+        original.status.member = Member(id: 2, incarnation: 1)
+        original.isCorrupt = isCorrupt
+        let view = ClusterView(own: own, others: [original])
+        let steps = try? StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(steady: .zero, ofDay: 1))
+        #expect((steps != nil) == isCorrupt)
+    }
+
     @Test("A call takes no further step after its operator has left (N3)")
     func cancellation() throws {
         var leader = try Leader()

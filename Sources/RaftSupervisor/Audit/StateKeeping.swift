@@ -29,9 +29,11 @@ struct StateKeeping: Procedure {
             throw RaftError(
                 .changeRejected, "node \(node) is offline, halted, corrupt or far behind: see raftctl status")
         }
-        // The operator may have inspected a state that a snapshot has replaced since.
+        // The operator may have inspected a state that a snapshot has replaced since. A corrupt member is no other choice:
+        // it cannot be kept, and is not repaired until a state is.
         let found = recorded.isQuarantined(node) ? recorded[node]?.foundAt : nil
-        let originals = view.reports.map(\.status).filter { $0.copiedAt ?? .zero < found ?? recorded.decidedAt }
+        let originals = view.reports.filter { !$0.isCorrupt }.map(\.status)
+            .filter { $0.copiedAt ?? .zero < found ?? recorded.decidedAt }
             .map(\.node).filter { leader.membership.kind(of: $0) == .voter }
         guard originals.isEmpty || originals.contains(node) else {
             throw RaftError(
