@@ -103,19 +103,23 @@ package class AuditSimulation {
 
     // MARK: The operator
 
-    /// Repeats an operator's call until it has succeeded.
-    func call(_ call: Supervisor.Call) throws {
+    /// Repeats an operator's call until it has succeeded, or is not needed any more.
+    /// - Returns: Whether it has succeeded.
+    @discardableResult
+    func call(_ call: Supervisor.Call, unless isNeedless: () -> Bool = { false }) throws -> Bool {
         var failure = "no answer"
         for _ in 0..<90 {
+            if isNeedless() { return false }
             switch try cluster.callLeader(call) {
             case .success(.askNewLeader): continue
-            case .success: return
+            case .success: return true
             case .failure(let error): failure = error.message
             case nil: break
             }
             try cluster.run(for: Self.second)
         }
         try require(false, "\(call) fails: \(failure)")
+        return false
     }
 
     /// Waits until all quarantines have ended, and clears the warnings.

@@ -104,9 +104,10 @@ package final class ReleaseSimulation: AuditSimulation {
     private func keepOldState(unlessItHeals node: SimulatedNode) throws {
         try cluster.run(for: random.next(in: 1...5 * Self.second))
         let independent = oldMembers.count { cluster.raft($0)?.driver.engine.copiedAt ?? .zero <= audit.unanimousAt }
-        guard independent < 2, !hasKeptState, !serves(node) else { return }
+        guard independent < 2, !hasKeptState else { return }
+        // The others are put in doubt before the call returns.
         hasKeptState = true
-        try call(.keepState(of: random.pick(oldMembers).id))
+        hasKeptState = try call(.keepState(of: random.pick(oldMembers).id)) { serves(node) }
     }
 
     private func sendRareCommand() throws {
