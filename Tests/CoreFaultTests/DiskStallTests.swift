@@ -66,6 +66,26 @@ struct DiskStallTests {
 
     @Test("A leader stays if the other disks stall with its own (D5)", arguments: sharedStalls.indices)
     func sharedStall(at position: Int) throws { try check(Self.sharedStalls[position]) }
+
+    @Test("A leader that appends nothing steps down if its disk hangs in a read that its quorum needs (D5, P8)")
+    func hungRead() throws {
+        try check(
+            (
+                .skipDiskProbe,
+                { options in
+                    var leader = try TestEngine(log: [1, 1, 1, 1], options: options)
+                    leader.answersReads = false
+                    leader.lead()
+                    leader.receive(leader.conflict(TestEngine.id(1, 1), by: 2), from: 2)
+                    leader.receive(leader.conflict(TestEngine.id(1, 1), by: 3), from: 3)
+                    // The probe follows after diskStall, and stays pending for five times as long.
+                    leader.lead(milliseconds: 11_900)
+                    let hasWaited = leader.engine.role == .leader && leader.writes.count == 1
+                    leader.lead(milliseconds: 400)
+                    return hasWaited && leader.engine.role == .follower
+                }
+            ))
+    }
     #endif
 
     @Test("A leader steps down if the other disks resume and its own does not (D5)")

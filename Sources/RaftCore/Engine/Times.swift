@@ -160,6 +160,8 @@ package struct Times: Sendable {
     var diskBackoff: UInt64 = 0
     /// The time by which a leader's own log follows the entries that a quorum without it has stored (rule D5).
     var diskLag = Lag()
+    /// The time at which a leader that waits for a read tests its disk with a write (rule D5).
+    var diskProbe = Instant.distantFuture
     /// The times when the requests of the last campaigns were sent, oldest first (rule P10).
     var campaigns: [Instant] = []
 

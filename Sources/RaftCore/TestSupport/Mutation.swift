@@ -71,7 +71,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case leadWithoutDialling
     // Disk.
     case leadWithHungDisk, reportBeforeCommit, retryFailedSync, skipChecksums
-    case transferToFull, stayFull, writePastRejected, stepDownWithoutSuccessor
+    case transferToFull, stayFull, writePastRejected, stepDownWithoutSuccessor, skipDiskProbe
     // Proposals.
     case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater

@@ -119,7 +119,7 @@ extension Mutation {
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .skipElectionBackoff: "V18"
-        case .leadWithHungDisk, .stepDownWithoutSuccessor: "D5"
+        case .leadWithHungDisk, .stepDownWithoutSuccessor, .skipDiskProbe: "D5"
         case .compactWithoutSync: "D14"
         case .reportBeforeCommit: "D1"
         case .retryFailedSync: "D2"
@@ -239,7 +239,7 @@ extension Mutation {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
             .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
-            .outrunVeto, .leadWithoutDialling,
+            .outrunVeto, .leadWithoutDialling, .skipDiskProbe,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

@@ -77,6 +77,8 @@ package enum MutationCatalogue {
         .ignoreApplyingLearner,
         // In a random run, every host that accepts a connection can open one too.
         .leadWithoutDialling,
+        // Needs a disk that hangs while its leader is at the limit of uncommitted entries, and a voter lags.
+        .skipDiskProbe,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -142,6 +144,7 @@ package enum MutationCatalogue {
         .promoteInDiskPause: "EligibilityTests",
         .ignoreApplyingLearner: "CatchingUpTests",
         .leadWithoutDialling: "SuccessionTests",
+        .skipDiskProbe: "DiskStallTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

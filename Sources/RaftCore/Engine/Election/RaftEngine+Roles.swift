@@ -47,6 +47,7 @@ extension RaftEngine {
         change(role: .leader, leader: member)
         times.elected = now
         times.diskLag = Lag()
+        times.diskProbe = .distantFuture
         times.election = .distantFuture
         election.timeouts = 0
         times.waiters = .distantFuture

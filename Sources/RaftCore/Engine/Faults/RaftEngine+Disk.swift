@@ -158,6 +158,24 @@ extension RaftEngine {
         times.diskLag.update(reached: log.flushed, next: stored, at: times.now)
     }
 
+    /// Writes the hard state if commits may have waited for a read during `diskStall`. Runs with each heartbeat.
+    ///
+    /// Only a pending write shows that a disk hangs. But a leader at its limit of uncommitted entries appends nothing,
+    /// not even a pulse. If its quorum needs a peer for which it cannot read, it would lead for ever (rules D5, P8).
+    mutating func probeDiskIfBlocked() {
+        // A transfer that times out is offered again and forgets its read, so any unfinished one counts.
+        let isReading = progress.contains(where: \.isReading) || transfers.contains { $0.phase != .catchingUp }
+        let isBlocked = isReading && commitIndex < log.last.index && times.writes.isEmpty && !logSpace.isFull
+        guard isBlocked else {
+            times.diskProbe = .distantFuture
+            return
+        }
+        times.diskProbe = min(times.diskProbe, now + options.diskStall)
+        guard now >= times.diskProbe else { return }
+        times.diskProbe = .distantFuture
+        persist()
+    }
+
     /// Whether a leader with a stalled disk gives way (rule D5).
     ///
     /// Disks often share their storage and stall together, and an election would then only prolong the outage. So the

@@ -9,6 +9,7 @@ extension RaftEngine {
             return
         }
         measureDiskLag()
+        probeDiskIfBlocked()
         if isDiskStalled() {
             if mustStepDownForDisk {
                 stepDownForDiskStall()
