@@ -350,6 +350,18 @@ struct EstablishedReleaseTests {
         }
     }
 
+    @Test("A node that was rolled back is repaired if its state is corrupt too, and so has no digest (H7, C18)")
+    func corruptAfterRollback() throws {
+        var cluster = try AuditedCluster()
+        cluster.upgrade(3, to: 2)
+        cluster.compare("aab")
+        cluster.compare("aa!")
+        #expect(cluster.audit[3]?.phase == .held, "it still runs the blamed executable")
+        cluster.upgrade(3, to: 1)
+        cluster.compare("aa!")
+        #expect(cluster.audit[3]?.phase == .repairing)
+    }
+
     @Test("A snapshot that a node has installed before its rollback does not count as its repair (H7)")
     func snapshotBeforeRollback() throws {
         var cluster = try AuditedCluster()

@@ -163,8 +163,8 @@ struct Comparison {
             // The state that a repair would overwrite may be the only correct one.
             return verdict
         } else if verdict.blamedRelease != nil {
-            // An executable halts if it cannot read what the blamed one has left.
-            if isWrong || member.status.halt != nil || isIncomparable(node) {
+            // An executable halts if it cannot read what the blamed one has left. A corrupt state has no digest.
+            if isWrong || member.status.halt != nil || isIncomparable(node) || hasFailed(member) {
                 // This comparison may be older than a catch-up snapshot. That was no repair, because the other release
                 // has applied entries to it.
                 verdict.beginRepair(from: sources, at: max(index, member.copiedAt.next), time: verdict.repairTime)
