@@ -94,6 +94,19 @@ final class AdmissionControl {
         return Admission.notice(conditions, isOwnDiskFull: engine.logSpace.isFull, renewsWhileLow: renewsWhileLow)
     }
 
+    /// - Parameter isIdle: Whether all entries are applied and no call waits.
+    func recount(_ engine: RaftEngine, isIdle: Bool, into recount: inout Recount) {
+        held.recount(into: &recount)
+        reservations.recount(into: &recount)
+        windows.recount(into: &recount)
+        guard isIdle else { return }
+        // Reservations are released only when the next command arrives, so this shows what that one would find.
+        var remaining = reservations
+        remaining.release(
+            through: engine.log.last, below: calls.forwarder.lowestSerial, olderThan: 0, at: host.environment.now())
+        recount.compare("bytes reserved while idle", remaining.bytes, with: 0)
+    }
+
     // MARK: Local calls
 
     /// Admits the proposals of an iteration. Those that stay in the list were appended, as one batch.

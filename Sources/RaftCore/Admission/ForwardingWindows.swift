@@ -82,6 +82,12 @@ struct ForwardingWindows {
         windows[id]?.rejection = rejection
         return rejection
     }
+
+    func recount(into recount: inout Recount) {
+        for (id, window) in windows.sorted(by: { $0.key < $1.key }) {
+            window.reserved.recount("bytes reserved for node \(id)", into: &recount)
+        }
+    }
 }
 
 extension ForwardedCommands {

@@ -92,4 +92,11 @@ struct HeldCommands {
         assert(isEmpty == (count == 0))
         return removed
     }
+
+    func recount(into recount: inout Recount) {
+        let batches = messages.compactMap(\.envelope.message.entries)
+        recount.compare("held commands", count, with: batches.reduce(proposals.count) { $0 + $1.count })
+        let proposalBytes = waiting.reduce(0) { $0 + $1.payload.count }
+        recount.compare("bytes of held commands", bytes, with: batches.reduce(proposalBytes) { $0 + $1.byteCount })
+    }
 }

@@ -47,4 +47,8 @@ struct SpaceReservations {
         guard !groups.isEmpty else { return }
         groups[0].serial = serial
     }
+
+    func recount(into recount: inout Recount) {
+        recount.compare("reserved bytes", bytes, with: groups.reduce(0) { $0 + $1.bytes })
+    }
 }

@@ -129,6 +129,8 @@ extension Applier {
             fields: [.count(expired), .index(index.rawValue)])
     }
 
+    func recount(into recount: inout Recount) { state.sessions.recount(into: &recount) }
+
     /// Opens or closes a client session.
     /// - Returns: the number of sessions that were evicted.
     private func carryOut(_ order: SessionCommand?, at index: LogIndex, _ proposal: Proposal?) -> Int {

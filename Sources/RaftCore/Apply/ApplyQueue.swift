@@ -207,6 +207,9 @@ final class ApplyQueue {
         host.environment.driverQueue.schedule(job, at: host.environment.now() + delay)
     }
 
+    /// Recounts the totals of the client sessions. The applier must not run meanwhile.
+    func recount(into recount: inout Recount) { applier.recount(into: &recount) }
+
     /// Stops the queues of the state machine. Any thread may call this.
     func stop() {
         ownQueue?.stop()

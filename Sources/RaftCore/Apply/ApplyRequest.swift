@@ -67,6 +67,8 @@ protocol AnyApplier: Job {
     /// queues it as `submit` does. Removes the waiters of this batch from `waiters`, and completes them.
     /// - Returns: true if the whole batch was applied; no report follows. False if a report will give the outcome.
     func apply(_ batch: EntryBatch, _ waiters: inout WaiterQueue) -> Bool
+    /// Recounts the totals of the client sessions. The applier must not run meanwhile.
+    func recount(into recount: inout Recount)
 }
 
 /// The complete state at one log position: the state machine's state and the client sessions.

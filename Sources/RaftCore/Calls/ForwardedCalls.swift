@@ -122,4 +122,10 @@ final class ForwardedCalls: Sendable {
             return found
         }
     }
+
+    func recount(into recount: inout Recount) {
+        let (total, calls) = state.withLock { ($0.bytes, $0.calls) }
+        let actual = calls.reduce(0) { $0 + ($1?.proposal.entrySize ?? 0) }
+        recount.compare("bytes of forwarded calls", total, with: actual)
+    }
 }

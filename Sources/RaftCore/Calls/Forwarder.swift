@@ -153,6 +153,11 @@ struct Forwarder {
         return Envelope(from: engine.member, to: leader, message: .forwardedCommands(message), trace: trace)
     }
 
+    func recount(into recount: inout Recount) {
+        calls.recount(into: &recount)
+        inflight.recount("forwarded bytes in flight", into: &recount)
+    }
+
     // MARK: Errors
 
     /// Fails the calls that the leader has rejected, and has the later ones retransmitted (rule W8).

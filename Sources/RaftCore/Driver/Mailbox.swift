@@ -84,6 +84,11 @@ final class Mailbox: Job, @unchecked Sendable {
     /// Returns a new identifier for a call or a subscriber, from 1 on.
     func makeID() -> UInt64 { lastID.add(1, ordering: .relaxed).newValue }
 
+    func recount(into recount: inout Recount) {
+        let (total, proposals) = state.withLock { ($0.isClosed ? 0 : $0.proposalBytes, $0.contents.proposals) }
+        recount.compare("bytes of proposals in the mailbox", total, with: proposals.reduce(0) { $0 + $1.payload.count })
+    }
+
     // MARK: Any thread
 
     /// - Returns: false if the node has stopped.

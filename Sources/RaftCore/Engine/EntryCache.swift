@@ -72,6 +72,10 @@ struct EntryCache: Hashable, Sendable {
         return EntryBatch.joining(parts)
     }
 
+    func recount(into recount: inout Recount) {
+        recount.compare("cached bytes", byteCount, with: batches.reduce(0) { $0 + $1.byteCount })
+    }
+
     private func position(of index: LogIndex) -> Int? {
         guard let firstIndex, index >= firstIndex, let last = batches.last, index <= last.lastIndex
         else { return nil }

@@ -132,6 +132,14 @@ struct IdempotencyKeys: Sendable {
         }
     }
 
+    func recount(into recount: inout Recount) {
+        let found = queue.compactMap { attempt(with: $0.key) }
+        recount.compare("idempotency keys", attempts.count, with: queue.count)
+        let keyBytes = found.reduce(0) { $0 + $1.key.bytes.count + Self.overhead }
+        recount.compare("bytes of idempotency keys", memory, with: keyBytes)
+        recount.compare("bytes of results of keys", resultBytes, with: found.reduce(0) { $0 + $1.result.size })
+    }
+
     // MARK: Transactions of an on-disk state
 
     var hasChanges: Bool { changes?.isEmpty == false }

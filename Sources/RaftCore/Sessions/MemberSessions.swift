@@ -118,6 +118,12 @@ struct MemberSessions: Sendable {
         }
     }
 
+    func recount(into recount: inout Recount) {
+        for session in sessions {
+            session.window.recount(into: &recount)
+        }
+    }
+
     private mutating func markChanged(_ id: NodeID) {
         if !changed.contains(id) { changed.append(id) }
     }

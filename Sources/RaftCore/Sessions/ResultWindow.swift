@@ -105,6 +105,10 @@ struct ResultWindow: Sendable {
         }
         results.removeFirst(dropped)
     }
+
+    func recount(into recount: inout Recount) {
+        recount.compare("bytes of results in a session", bytes, with: results.reduce(0) { $0 + $1.size })
+    }
 }
 
 // In a snapshot: the lowest serial without a result (8) and the number of results (4). Then each result: serial (8),

@@ -145,6 +145,16 @@ package struct SessionTable: Sendable {
         memory += sessions.values[place].window.memory
     }
 
+    func recount(into recount: inout Recount) {
+        let windows = sessions.keys.sorted().compactMap { sessions[$0]?.window }
+        recount.compare("bytes of client sessions", memory, with: windows.reduce(0) { $0 + $1.memory })
+        for window in windows {
+            window.recount(into: &recount)
+        }
+        members.recount(into: &recount)
+        keys.recount(into: &recount)
+    }
+
     // MARK: The order of last use
 
     private mutating func link(_ index: LogIndex) {

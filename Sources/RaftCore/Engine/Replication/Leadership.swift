@@ -233,6 +233,10 @@ package struct Inflight: Hashable, Sendable {
         bytes = 0
     }
 
+    func recount(_ name: String, into recount: inout Recount) {
+        recount.compare(name, bytes, with: requests.reduce(0) { $0 + $1.bytes })
+    }
+
     /// Calls `body` with the last index of each pending request, oldest first.
     func forEach(_ body: (_ lastIndex: LogIndex) -> Void) {
         for request in requests {
