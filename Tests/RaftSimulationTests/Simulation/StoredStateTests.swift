@@ -46,6 +46,40 @@ struct StoredStateTests {
         }
     }
 
+    @Test("A corrupt leader is repaired beside a quarantined voter and one that needs a snapshot (C18, H4)", .slow)
+    func threeFaults() throws {
+        var options = ClusterOptions()
+        options.isStored = true
+        options.features = [.stored, .corruption]
+        options.raft.logRetained = 0
+        options.raft.logPinned = 0
+        options.raft.logPinnedBytes = 0
+        options.raft.scrubInterval = .seconds(1)
+        let cluster = try Cluster(options, seed: 1) { RegisterMachine() }
+        let core = cluster.core
+        try cluster.run(for: 12 * second)
+        let leader = try leader(of: cluster)
+        let followers = core.nodes.filter { $0 !== leader }
+        // A state that has diverged with a new release stays in quarantine.
+        followers[0].build = core.makeBuild()
+        core.crash(followers[0], restartAfter: 0)
+        core.properties.divergence.diverge(followers[0], after: core.properties.lastCommitted, repeats: true)
+        try #require(try cluster.run(for: 30 * second) { engine(of: followers[0])?.isQuarantined == true })
+        core.crash(followers[1])
+        try write(10, to: cluster)
+        for node in [leader, followers[0]] {
+            core.askForSnapshot(node, compacts: true)
+        }
+        try cluster.run(for: second)
+        try #require(followers[0].disk.image.base.index > followers[1].disk.image.last.index)
+        leader.disk.database.corrupt(.coldRows)
+        core.start(followers[1])
+        try cluster.run(for: 60 * second)
+        withKnownIssue("the only intact state is behind both compacted logs") {
+            #expect(leader.disk.database.committed.corruption == nil)
+        }
+    }
+
     @Test("The logs of an idle cluster stay bounded, also after a crash (H5)", .slow)
     func idle() throws {
         let cluster = try makeCluster(snapshotEntries: 4)
