@@ -188,6 +188,8 @@ struct SimulateCommand: ParsableCommand {
         var pairs = FeaturePairs()
         /// The first seeds in which each exception has applied.
         var excused: [PhaseException: [UInt64]] = [:]
+        /// The number of seeds in which each place has steered the run.
+        var steered: [Steering: Int] = [:]
         var failures: [SimulationFailure] = []
 
         mutating func add(_ report: SimulationReport) {
@@ -203,6 +205,7 @@ struct SimulateCommand: ParsableCommand {
             for exception in PhaseException.allCases where report.counts[exception.rawValue] != nil {
                 excused[exception] = Array((excused[exception, default: []] + [report.seed]).sorted().prefix(3))
             }
+            steered.merge(report.coverage.steering.mapValues { _ in 1 }, uniquingKeysWith: +)
             counts.merge(report.counts, uniquingKeysWith: +)
         }
     }
@@ -267,6 +270,11 @@ struct SimulateCommand: ParsableCommand {
         for exception in PhaseException.allCases {
             let examples = total.excused[exception].map { ", as in seeds \($0)" } ?? ""
             print("  exception \(exception) \(count(exception.rawValue).count)\(examples)")
+        }
+        print("faults left out, help given, and checks switched off:")
+        for place in Steering.allCases {
+            let times = total.coverage.steering[place, default: 0]
+            print("  steering \(place) \(times), in \(total.steered[place, default: 0]) seeds")
         }
         if isComplete, 10 * verdicts < 9 * total.runs { missing.append("liveness in 90 % of the seeds") }
         if !missing.isEmpty { print("never occurred, so these seeds prove nothing about: \(missing)") }

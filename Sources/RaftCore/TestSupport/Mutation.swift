@@ -77,6 +77,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
     case nameRunByCounter, rejectSentToEarlierLeader, appendRejectedDuplicate, appendForwardedOfOtherTerm
     case writeEngineFromOutside
+    case keepForwardingWindows
     // Claims about health.
     case storeWithoutProof, serveWithoutProof, reachWithoutProof, reachDistantVoter, leadWithoutServing,
         leadWithoutStoringQuorum
@@ -88,7 +89,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound,
         fallBackAfterUnknown
-    case holdComparison, reportUncontendedLock
+    case holdComparison, reportUncontendedLock, leakHeldBytes
     // Heavy commands.
     case enlargeWithoutSpace, enlargeWithoutSerial, inferCrashFromLog
     // Client sessions.

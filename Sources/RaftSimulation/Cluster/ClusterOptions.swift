@@ -61,6 +61,9 @@ public struct ClusterOptions: Sendable {
     /// Whether the nodes make the periodic checks of a state on disk.
     var watchesState: Bool { has(.space) || has(.library) || has(.corruption) }
 
+    /// Whether the clients of a run can reach the limit of waiting calls, or that of uncommitted bytes.
+    var hasSmallQueues: Bool { raft.inboxCalls < 1 << 16 || raft.maximumUncommittedBytes <= 1 << 20 }
+
     var servers: Int { nodes + spares }
 
     func zone(ofNode index: Int) -> String? { zones == 0 ? nil : "zone-\(index % zones)" }

@@ -42,14 +42,9 @@ extension ClusterCore {
         let membership = driver.engine.membership
         // If one member loses its vote while another has just lost its data, the cluster may have no majority left
         // (rule Q1).
-        guard !membership.isEmpty, membership.members.allSatisfy({ properties.isIntact($0.member) }) else { return }
+        let hasLostData = membership.members.contains { !properties.isIntact($0.member) }
+        guard !membership.isEmpty, !world.steers(.changeBesideLostData, if: hasLostData) else { return }
         let changes = changes(membership, &random)
-        // A leader rejects a change that leaves only quarantined voters, but it cannot know of undetected divergence.
-        let voters = (try? membership.goal(of: changes, incarnation: { _ in .unknown }))?.voters ?? membership.voters
-        let isWrong = { (id: NodeID) in
-            membership.audit.isQuarantined(id) || self.properties.divergence.flawed.contains(id.simulatedIndex)
-        }
-        guard !voters.allSatisfy(isWrong) || voters.allSatisfy(membership.audit.isQuarantined) else { return }
         let expected = random.chance(100) ? properties.committedConfiguration.id : nil
         change(ChangeRequest(changes, expected: expected), on: process, driver: driver)
     }

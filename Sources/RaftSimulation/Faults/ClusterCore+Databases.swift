@@ -16,9 +16,7 @@ extension ClusterCore {
         case .copyFillsDisk:
             disk.databaseFaults.isFilledByCopy = true
             endFault(after: 4 * fault.span) { disk.databaseFaults.isFilledByCopy = false }
-        case .failingDatabase:
-            disk.databaseFaults.failing = random.pick([.commit, .sync])
-            node.mayStopItself = true
+        case .failingDatabase: disk.databaseFaults.failing = random.pick([.commit, .sync])
         case .crashInDatabase: disk.databaseFaults.fatal = random.pick([.commit, .sync, .install])
         case .deleteDatabase: replaceDatabase(of: node, with: SimulatedDatabase(), for: fault.span)
         case .oldDatabase:

@@ -98,24 +98,25 @@ extension ClusterCore {
         let hasWitness = nodes.prefix(options.nodes).contains {
             $0 !== node && $0.corruption == nil && $0.disk.image.hardState?.cluster != nil
         }
-        return node.disk.image.hardState?.cluster != nil && (allowsAnyLoss && hasWitness || hasQuorumWithout(node))
+        guard node.disk.image.hardState?.cluster != nil else { return false }
+        return allowsAnyLoss && !world.steers(.lastFounder, if: !hasWitness) || hasQuorumWithout(node)
     }
 
     /// Returns whether a quorum of intact disks remains without this one, in any configuration that may be in effect.
     func hasQuorumWithout(_ node: SimulatedNode) -> Bool {
         let configurations = properties.configurationsInEffect
-        guard !configurations[0].isEmpty, !areFaultsOver, nodes.allSatisfy({ $0.process?.driver?.engine.change == nil })
-        else {
-            return false
-        }
+        guard !configurations[0].isEmpty, !areFaultsOver else { return false }
+        let isChanging = nodes.contains { $0.process?.driver?.engine.change != nil }
         func remains(_ member: Member) -> Bool { member.id != node.id && properties.isIntact(member) }
-        return configurations.allSatisfy { membership in
+        let losesQuorum = isChanging || configurations.contains { !properties.isQuorum(of: $0, remains) }
+        guard !world.steers(.lastIntactQuorum, if: losesQuorum) else { return false }
+        let isNeededSoon = configurations.contains { membership in
             // A leader may promote this learner before it hears of the loss.
             let isPromoted = membership.members.contains { $0.member.id == node.id && $0.promoteWhenCaughtUp }
             let voters = membership.members.count { membership.isVoter($0.member) && remains($0.member) }
-            return properties.isQuorum(of: membership, remains)
-                && (!isPromoted || 2 * voters > membership.voters.count + 1)
+            return isPromoted && 2 * voters <= membership.voters.count + 1
         }
+        return !world.steers(.learnerAboutToVote, if: isNeededSoon)
     }
 
     private func isBehindItsMark(_ image: DiskImage, _ node: SimulatedNode) -> Bool {

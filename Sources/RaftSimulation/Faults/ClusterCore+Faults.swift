@@ -59,6 +59,7 @@ extension ClusterCore {
             let victim = fault.salt % 3 == 0 ? leader : node
             properties.divergence.diverge(victim, after: properties.lastCommitted, repeats: fault.salt & 4 == 0)
         case .rollOut: rollOut(fault)
+        case .carelessRelease: rollOutCarelessRelease(fault)
         case .confusedNode:
             confusedNode = confusedNode ?? ConfusedNode(self)
             confusedNode?.staysUntil = world.now + fault.span
@@ -220,9 +221,7 @@ extension ClusterCore {
             node.disk.extraDelay = fault.salt % 1_000_000_000
             endFault(after: fault.span) { node.disk.extraDelay = 0 }
         case .hangingDisk: node.disk.hangsUntil = world.now + fault.span
-        case .failingSync:
-            node.disk.failsNextSync = true
-            node.mayStopItself = true
+        case .failingSync: node.disk.failsNextSync = true
         default: fill(node, for: 4 * fault.span)
         }
     }

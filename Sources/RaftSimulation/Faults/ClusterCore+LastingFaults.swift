@@ -79,14 +79,11 @@ extension ClusterCore {
         followFastestClock()
         node.pausedUntil = nil
         node.resumeQueues()
-        world.after(5_000_000_000) { node.mayStopItself = false }
-        if node.crashes.barrier != nil {
+        if world.steers(.crashingProgram, if: node.crashes.barrier != nil && node.defect == nil) {
             // A rollback may have brought back the program that has crashed.
-            node.defect = node.defect ?? MachineDefect(isFatal: true)
+            node.defect = MachineDefect(isFatal: true)
         }
         _ = correctMachine(of: node)
-        // The upgrade is completed, because a node with an older version cannot be added (rule C10).
-        if options.upgradeTime != nil, node.process?.knownVersion == 1 { crash(node) }
         start(node)
     }
 }

@@ -61,6 +61,7 @@ extension ClusterCore {
         if node.library != library { world.trace.record(world.now, .event(node.id, "gets library \(library)")) }
         node.library = library
         guard let running = node.process?.library, Self.number(of: running) != library else { return }
+        world.steers(.libraryCorrected, if: areFaultsOver)
         crash(node, restartAfter: 50_000_000)
     }
 

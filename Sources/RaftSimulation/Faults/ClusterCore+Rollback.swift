@@ -28,7 +28,7 @@ extension ClusterCore {
     }
 
     private func restoreWhenSafe(_ copy: SimulatedDisk.Copy, on node: SimulatedNode, stopsOthers: Bool, tries: Int) {
-        guard !areFaultsOver, tries > 0 else { return }
+        guard !areFaultsOver, !world.steers(.unsafeRestore, if: tries == 0) else { return }
         guard isSafe(toRestore: copy.image, on: node) else {
             world.after(Self.second / 100) { [unowned self] in
                 restoreWhenSafe(copy, on: node, stopsOthers: stopsOthers, tries: tries - 1)
@@ -39,7 +39,7 @@ extension ClusterCore {
             crash(other, restartAfter: other.random.next(in: 1...Self.second / 2))
         }
         // The last writes of the processes may have reached their disks.
-        guard isSafe(toRestore: copy.image, on: node) else { return }
+        guard !world.steers(.unsafeRestore, if: !isSafe(toRestore: copy.image, on: node)) else { return }
         let isEarlierIncarnation = copy.image.hardState?.member != node.member
         world.coverage.add(
             isEarlierIncarnation
@@ -55,7 +55,7 @@ extension ClusterCore {
         node.wholes = nil
         node.restoredVolume = copy
         node.isRollbackPending = true
-        settleRollback(of: node, after: 10 * Self.second)
+        settleRollback(of: node)
     }
 
     /// Returns whether no acknowledged write can be lost if a node returns to an earlier image: it takes back no vote,
@@ -87,15 +87,15 @@ extension ClusterCore {
     }
 
     /// Counts a restored node as intact again when it has a new incarnation, or has caught up and nobody objects.
-    private func settleRollback(of node: SimulatedNode, after span: UInt64) {
+    private func settleRollback(of node: SimulatedNode) {
         let target = properties.lastCommitted
-        world.after(span) { [unowned self] in
+        world.after(Self.second) { [unowned self] in
             if node.member != node.restoredVolume?.image.hardState?.member {
                 world.coverage.add(.restoreDetected)
             } else if node.isWorking, node.reached >= target, !isDetected(node) {
                 world.coverage.add(.restoreUndetected)
             } else {
-                return settleRollback(of: node, after: Self.second)
+                return settleRollback(of: node)
             }
             node.isRollbackPending = false
         }
@@ -115,8 +115,8 @@ extension ClusterCore {
     // MARK: A voter that its peers remember
 
     /// Takes a snapshot of a follower's volume, restarts the follower, and restores the snapshot after it has
-    /// acknowledged further entries. Often another voter has missed these, and the leader is then partitioned, so that
-    /// only withheld votes keep the two from electing each other.
+    /// acknowledged further entries. Often another voter has missed these, and the leader is then partitioned or
+    /// restarted, so that only withheld votes keep the two from electing each other.
     func revertRememberedVoter(_ chosen: SimulatedNode, _ fault: PlannedFault, tries: Int = 20) {
         var random = SeededRandom(seed: fault.salt, of: .administrator)
         let membership = properties.committedConfiguration.membership
@@ -131,6 +131,7 @@ extension ClusterCore {
         let node = followers.first { $0 === chosen } ?? random.pick(followers)
         let copy = node.disk.makeCopy(mark: node.mark.stored)
         let laggards = random.chance(700) ? followers.filter { $0 !== node }.suffix(followers.count / 2) : []
+        let restartsLeader = random.chance(500)
         crash(node, restartAfter: Self.second / 100)
         world.after(Self.second / 4) { [unowned self] in
             guard !areFaultsOver else { return }
@@ -141,30 +142,41 @@ extension ClusterCore {
         world.after(Self.second / 3) { [unowned self] in
             guard !areFaultsOver, isIntact(membership), hasQuorumWithout(node) else { return retry() }
             crash(node, restartAfter: Self.second / 100)
+            guard let then = copy.image.hardState, let now = node.disk.image.hardState, then.member == now.member else {
+                return retry()
+            }
+            let lost = node.disk.image.last
             // With an earlier term it could follow a leader that was deposed, and seem to have caught up.
-            guard let then = copy.image.hardState, let now = node.disk.image.hardState, then.member == now.member,
-                then.term == now.term, then.votedFor == now.votedFor,
-                copy.image.membership?.voters == membership.voters, isRemembered(then, by: membership)
-            else { return retry() }
-            node.lastBeforeRollback = node.disk.image.last
+            let isSafe =
+                then.term == now.term && then.votedFor == now.votedFor
+                && copy.image.membership?.voters == membership.voters && isProtected(lost, ofVoterWith: then)
+            guard !world.steers(.unsafeRestore, if: !isSafe) else { return retry() }
+            node.lastBeforeRollback = lost
             world.coverage.add(.restoredBehindAcknowledged)
             restore(copy, on: node)
             if !laggards.isEmpty { isolate(leader) }
+            if restartsLeader { crash(leader, restartAfter: fault.span / 4) }
         }
     }
 
-    /// Returns whether all other voters withhold their votes from a node, or will when it starts with this hard state.
-    private func isRemembered(_ hard: HardState, by membership: Membership) -> Bool {
-        nodes.allSatisfy { peer in
-            guard peer.id != hard.member.id, membership.isVoter(peer.id) else { return true }
-            guard let driver = peer.process?.driver else { return false }
-            return driver.engine.withholdsVotes(from: hard.member)
-                || driver.host.lastSeen(of: hard.member)?.startCounter ?? 0 > hard.startCounter
-        }
+    /// Returns whether no running voter could be elected with the help of a reverted one, and lack its lost entries.
+    ///
+    /// Each must have these entries, or remember the later run. Of three voters, the leader has them, so one peer that
+    /// remembers is enough.
+    /// - Parameters:
+    ///   - lost: The end of the log before the rollback.
+    ///   - hard: The hard state with which the reverted voter starts next.
+    private func isProtected(_ lost: LogID, ofVoterWith hard: HardState) -> Bool {
+        otherVoters(than: hard.member.id).allSatisfy { !$0.isUp || $0.holds(lost) || $0.remembersRun(after: hard) }
     }
 
-    /// Replaces the host of a reverted voter before its peers lose the memory that protects its acknowledged entries:
-    /// one of them restarts, or the voter's start counter passes the one that they remember. That is the documented
+    private func otherVoters(than id: NodeID) -> [SimulatedNode] {
+        let configurations = properties.configurationsInEffect
+        return nodes.filter { peer in peer.id != id && configurations.contains { $0.isVoter(peer.id) } }
+    }
+
+    /// Replaces the host of a reverted voter before a peer loses the memory that protects its acknowledged entries: a
+    /// voter that lacks them restarts, or the start counter passes the one that it remembers. That is the documented
     /// limit.
     /// - Returns: False if the node that is about to start was replaced, and has been started for that.
     func mayStart(_ starting: SimulatedNode) -> Bool {
@@ -176,7 +188,14 @@ extension ClusterCore {
                 node.lastBeforeRollback = nil
                 continue
             }
-            if starting === node, isRemembered(hard, by: properties.committedConfiguration.membership) { continue }
+            let peers = otherVoters(than: node.id)
+            let isForgetting = peers.contains { $0 === starting }
+            let isSafe =
+                starting === node ? isProtected(lost, ofVoterWith: hard) : !isForgetting || starting.holds(lost)
+            guard world.steers(.forgottenRollback, if: !isSafe) else {
+                if isForgetting { world.coverage.add(.rememberedBySome) }
+                continue
+            }
             node.lastBeforeRollback = nil
             crash(node)
             replaceHost(of: node)
@@ -211,7 +230,8 @@ extension ClusterCore {
                     && copy.image.hardState.map(undoesVote) == false
                     && copy.image.membership?.voters == before.voters
             }
-            guard isSafe, newest.disk.image.term(at: last.index) == last.term else { return }
+            let hasAll = newest.disk.image.term(at: last.index) == last.term
+            guard !world.steers(.unsafeRestore, if: !isSafe || !hasAll) else { return }
             world.coverage.add(.restoredTogether)
             for (node, copy) in zip(older, copies) {
                 restore(copy, on: node)
@@ -241,6 +261,19 @@ extension ClusterCore {
             }
         }
         let behind = nodes.filter { $0.missingAfterRestore != nil && ($0.isUp || $0 === node) }.map(\.id)
-        return node.missingAfterRestore != nil && 2 * behind.count > node.disk.image.membership?.voters.count ?? .max
+        let isQuorum = 2 * behind.count > node.disk.image.membership?.voters.count ?? .max
+        return world.steers(.restoredQuorum, if: node.missingAfterRestore != nil && isQuorum)
+    }
+}
+
+extension SimulatedNode {
+    /// Returns whether its disk has this entry, or a log that is more up to date.
+    fileprivate func holds(_ entry: LogID) -> Bool { disk.image.last >= entry }
+
+    /// Returns whether it withholds its votes from a peer, or will when that starts with this hard state.
+    fileprivate func remembersRun(after hard: HardState) -> Bool {
+        guard let driver = process?.driver else { return false }
+        return driver.engine.withholdsVotes(from: hard.member)
+            || driver.host.lastSeen(of: hard.member)?.startCounter ?? 0 > hard.startCounter
     }
 }

@@ -50,7 +50,8 @@ extension ClusterCore {
         }
         // The driver has decided by then, and no disk has written anything.
         world.after(1) { [unowned self] in
-            guard burst.admitted > 0, !mayHoldCommands, let after = limits(of: process) else { return }
+            guard burst.admitted > 0, let after = limits(of: process) else { return }
+            guard !world.steers(.heldBurst, if: mayHoldCommands) else { return }
             if before.isQuorumLowOnSpace, after.isQuorumLowOnSpace {
                 world.fail("D15", "\(node.id) admits a write, although it knows that a quorum is low on space")
             }
@@ -72,7 +73,7 @@ extension ClusterCore {
     /// is near.
     private func isForStateSpace(_ error: RaftError) -> Bool {
         error.code == .diskFull && world.coverage[.diskFull] == 0
-            || error.code == .overloaded && options.raft.maximumUncommittedBytes > 1 << 20 && !mayHoldCommands
+            || error.code == .overloaded && !options.hasSmallQueues && !mayHoldCommands
     }
 
     /// Returns the bytes that a process may reserve, and whether it may admit writes at all; nil if it has exited.
@@ -90,6 +91,7 @@ extension ClusterCore {
     /// Lets an operator add space to a disk whose reserve is exhausted. Nothing else would help (rule C13).
     func enlargeDisk(of node: SimulatedNode) {
         world.coverage.add(.reserveExhausted)
+        world.steers(.diskEnlarged)
         world.after(2_000_000_000) { node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes) }
     }
 }

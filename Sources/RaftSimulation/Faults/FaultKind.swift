@@ -50,6 +50,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case diverge
     /// Nodes are restarted with another executable, one after the other.
     case rollOut
+    /// A node is restarted with an executable whose state diverges, while others start late or are busy.
+    case carelessRelease
 
     /// The faults of a run without features.
     static let everyday: [FaultKind] = [

@@ -101,7 +101,8 @@ public struct SimulationPlan: Sendable {
             cluster.bundlesLibrary = random.chance(500)
             scatter([.switchLibrary, .wrongLibrary], atMostSecondsApart: random.pick([3, 6, 12]), using: &random)
         case .corruption: scatter([.corruptState], atMostSecondsApart: random.pick([1, 2, 4]), using: &random)
-        case .divergence: scatter([.diverge], atMostSecondsApart: random.pick([5, 15]), using: &random)
+        case .divergence:
+            scatter([.diverge, .carelessRelease], atMostSecondsApart: random.pick([5, 15]), using: &random)
         case .rollouts: scatter([.rollOut], atMostSecondsApart: random.pick([8, 20]), using: &random)
         case .upgrade: addUpgrade(using: &random)
         case .idempotency, .timers, .transactions, .keyvalue, .leaseStress, .repairStress, .claims: break
@@ -184,5 +185,10 @@ extension ClusterOptions {
         raft.sessionResults = random.pick([1024, 1024, 2, 1])
         raft.scrubInterval = .seconds(random.pick([86_400, 86_400, 3, 1]))
         bandwidth = random.pick([0, 0, 0, 0, 1_000_000, 100_000])
+        raft.inboxCalls = random.pick([raft.inboxCalls, raft.inboxCalls, raft.inboxCalls, 32, 8, 4])
+        raft.idempotencyKeyTimeout = .milliseconds(random.pick([3_600_000, 5000, 1000, 100]))
+        if raft.idempotencyKeyTimeout <= .seconds(5) {
+            raft.idempotencyKeyBytes = random.pick([raft.idempotencyKeyBytes, 10_000, 1000])
+        }
     }
 }

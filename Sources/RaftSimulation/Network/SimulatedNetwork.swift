@@ -51,12 +51,15 @@ final class SimulatedNetwork {
     private var links: [Link]
     private let count: Int
     private let world: World
+    /// Whether each message is encoded and decoded, as on a socket. That takes time, so only a tenth of the seeds do.
+    private let usesCodec: Bool
 
     init(nodes: Int, weather: Weather, world: World, seed: UInt64) {
         count = nodes
         links = (0..<nodes * nodes).map { Link(random: SeededRandom(seed: seed, of: .link, $0)) }
         self.weather = weather
         self.world = world
+        usesCodec = seed % 10 == 0
     }
 
     func isOpen(_ from: Int, _ to: Int) -> Bool { !links[from * count + to].isCut }
@@ -99,7 +102,25 @@ final class SimulatedNetwork {
             lose(envelope, .messageLost)
             return
         }
-        transmit(Delivery(envelope, from: process, to: to), on: &links[position])
+        transmit(Delivery(usesCodec ? recode(envelope) : envelope, from: process, to: to), on: &links[position])
+    }
+
+    /// Returns a message as its receiver would decode it, and checks that it is the same (rule N2).
+    private func recode(_ envelope: Envelope) -> Envelope {
+        let bytes = [UInt8](unsafeUninitializedCapacity: MessageCodec.maximumSize(of: envelope)) { memory, count in
+            var writer = RawByteWriter(UnsafeMutableRawBufferPointer(memory))
+            MessageCodec.write(envelope, to: &writer)
+            count = writer.count
+        }
+        world.coverage.add(.messageDecoded)
+        do {
+            let decoded = try bytes.withUnsafeBytes { try MessageCodec.decode($0) }
+            if decoded != envelope { world.fail("N2", "\(envelope) is decoded as \(decoded)") }
+            return decoded
+        } catch {
+            world.fail("N2", "\(envelope) cannot be decoded: \(error)")
+            return envelope
+        }
     }
 
     private func transmit(_ delivery: Delivery, on link: inout Link) {

@@ -83,8 +83,6 @@ final class SimulatedNode: @unchecked Sendable {
     var submissions: [Instant] = []
     /// The end of its durable log as a leader, and the time since which a quorum without it is known to have more.
     var outpaced: (term: Term, flushed: LogIndex, since: Instant)?
-    /// Whether it may stop itself at present, because a sync of its disk fails.
-    var mayStopItself = false
     /// The last entry that its state machine has applied or restored in this run.
     var applied = LogIndex.zero
     /// Whether any of its state machines has ever applied or restored anything.

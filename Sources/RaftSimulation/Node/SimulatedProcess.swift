@@ -50,6 +50,8 @@ final class SimulatedProcess: @unchecked Sendable {
     let library: String?
     /// Whether a sync of its state has found the disk full or the database locked.
     var hasPostponedSync = false
+    /// Whether a sync or a commit was made to fail in this process, so that it may stop itself (rule D2).
+    var hasFailedSync = false
     var space = SpaceWatch()
     /// Whether its state machine has found corruption, and has installed no snapshot since (rule C18).
     var hasFoundCorruption = false

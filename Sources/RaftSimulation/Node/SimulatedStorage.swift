@@ -83,6 +83,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
             guard process.passesBoundary() else { throw StorageError(.io, "the process is dead") }
             if disk.failsNextSync {
                 disk.failsNextSync = false
+                process.hasFailedSync = true
                 // After a failed sync, the data may or may not be on disk (rule D2).
                 if disk.random.chance(500) { try write(batches) }
                 throw StorageError(.io, "the sync failed: Input/output error")
@@ -118,7 +119,10 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
         } else {
             guard process.passesBoundary() else { throw StorageError(.io, "the process is dead") }
             try checkDiskSpace(for: batches)
-            if disk.failsNextSync { disk.files.failNextSync() }
+            if disk.failsNextSync {
+                disk.files.failNextSync()
+                process.hasFailedSync = true
+            }
             disk.failsNextSync = false
         }
         let before = disk.image

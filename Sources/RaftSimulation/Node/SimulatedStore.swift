@@ -163,7 +163,10 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
             commit.historyBytes = history
             disk.space.writeAheadLog = min(disk.space.writeAheadLog + 500, SimulatedSpace.reserve / 4)
             // The operator takes the added space back once it is not needed.
-            if history < committed.historyBytes ?? 0, history < SimulatedSpace.reserve { disk.space.addedBytes = 0 }
+            // Taking the added space away again is a fault, so it ends with the others.
+            if history < committed.historyBytes ?? 0, history < SimulatedSpace.reserve, !process.cluster.areFaultsOver {
+                disk.space.addedBytes = 0
+            }
         }
         disk.database.append(commit)
         committed = state
@@ -207,6 +210,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         }
         if disk.databaseFaults.failing == call {
             disk.databaseFaults.failing = nil
+            process.hasFailedSync = true
             // The call may or may not have taken effect (rule D2).
             if disk.databaseRandom.chance(500) { work() }
             throw StorageError(.io, "Input/output error")

@@ -5,6 +5,7 @@ import RaftTesting
 
 /// The calls that the simulator makes on a node, for any state machine.
 protocol SupervisedNode: AnyObject {
+    var digests: [IndexedDigest] { get }
     var refusals: RefusalHistory { get }
     func perform(_ action: Supervisor.NodeAction, post: @escaping @Sendable (Supervisor.Input) -> Void)
     func ping()

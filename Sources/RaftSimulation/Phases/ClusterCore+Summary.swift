@@ -83,6 +83,13 @@ extension ClusterCore {
         return checks.first(where: \.isPending).map { ($0.rule, $0.what) }
     }
 
+    /// Checks that each total of bytes, calls or reservations on a node equals a recount (rule P4).
+    /// - Parameter isIdle: Whether the node has no pending work.
+    func checkTotals(of node: SimulatedNode, isIdle: Bool) {
+        guard let mismatch = node.process?.driver?.recount(isIdle: isIdle).mismatches.first else { return }
+        world.fail("P4", "node \(node.id) counts \(mismatch)")
+    }
+
     /// Returns a description of unfinished work: a counter that is not back at zero, or a queue that is not empty.
     /// Nil if there is none (rules P4, D6, R3).
     func pendingWork(of sound: [SimulatedNode]) -> String? {

@@ -119,6 +119,9 @@ final class Phases {
         guard try wait() else { return }
         requiredRest = 0
         let claims = claims
+        if testsClaims, let dead = members.first(where: { !$0.isUp }), claims.contains(where: \.assessment.isHealthy) {
+            throw violation("H2", "the cluster is called healthy, but member \(dead.id) is down")
+        }
         if testsClaims, random.chance(700) { try crashPromisedVoters(claims) }
         if testsClaims, victims.isEmpty { try testClaims() }
         probes = [HealthProbe("write", at: nodes, attempt: core.write), HealthProbe("read", at: nodes, attempt: read)]
@@ -139,15 +142,13 @@ final class Phases {
             candidates.removeAll { node in chosen.contains { $0 === node } }
             let voters = candidates.filter { lacking.isVoter($0.id) }
             let followers = voters.filter { !$0.isLeader }
-            guard !voters.isEmpty, lacking.awaitedVoters == nil else { return nodes }
+            guard !world.steers(.wholeCore, if: voters.isEmpty || lacking.awaitedVoters != nil) else { return nodes }
             chosen.append(random.pick(followers.isEmpty || random.chance(500) ? voters : followers))
         }
         return chosen
     }
 
     private func addLastingFaults() {
-        // A membership change since the choice of the core may have made the others necessary for a quorum.
-        guard hasCoreQuorum || !hadCoreQuorum else { return }
         let outsiders = members.filter { !$0.isInCore }
         for _ in 0..<random.pick([0, 1, 1, 1, 2, 2]) where !outsiders.isEmpty {
             let node = random.pick(outsiders)
@@ -226,8 +227,34 @@ final class Phases {
         probes = [HealthProbe("write", at: nodes, attempt: core.write)]
         requiredRest = (core.options.autopilot?.stabilization ?? .zero).nanoseconds * 5
         lastUnhealthy = world.now
-        guard try wait() else { return false }
+        guard try wait(), try testEveryMember() else { return false }
+        for node in members {
+            core.checkTotals(of: node, isIdle: true)
+        }
+        if let violation = world.violation { throw violation }
         world.coverage.add(.healthKept)
+        return true
+    }
+
+    /// Lets each voter lead, and each member write and read under it. What an earlier term has left behind shows only
+    /// at its node, and often only when that one leads.
+    /// - Returns: False if an exception applies.
+    private func testEveryMember() throws(Violation) -> Bool {
+        requiredRest = 0
+        for voter in members {
+            guard configurations[0].isVoter(voter.id) else { continue }
+            begin()
+            // A node of another release hands its leadership back at once (rule T4).
+            while !voter.isLeader, voter.leadingSince <= start, configurations[0].isVoter(voter.id) {
+                guard world.now < deadline else { throw violation("T1", "voter \(voter.id) never gets to lead") }
+                leader?.process?.driver?.submit(.transfer(to: voter.id, givesUp: false) { _ in })
+                try pass()
+            }
+            probes = members.flatMap {
+                [HealthProbe("write", at: [$0], attempt: core.write), HealthProbe("read", at: [$0], attempt: read)]
+            }
+            guard try wait() else { return false }
+        }
         return true
     }
 

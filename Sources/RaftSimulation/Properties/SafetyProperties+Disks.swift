@@ -53,8 +53,8 @@ extension SafetyProperties {
             }
             checkSynced(snapshot, on: node)
             largestSnapshot = max(largestSnapshot, Int(snapshot.size))
-            if snapshot.size > 0, !mayDiverge,
-                let other = contents.updateValue(snapshot.checksum, forKey: snapshot.last), other != snapshot.checksum
+            if snapshot.size > 0, let other = contents.updateValue(snapshot.checksum, forKey: snapshot.last),
+                other != snapshot.checksum, !world.steers(.divergedSnapshots, if: mayDiverge)
             {
                 fail("S1", "two snapshots of \(snapshot.last) differ")
             }
@@ -148,7 +148,9 @@ extension SafetyProperties {
             world.coverage.add(.stoppedByCorruption)
         } else if isForeignState(node, code) {
             world.coverage.add(.foreignStateRejected)
-        } else if node.mayStopItself, code != .foreign, code != .amnesiac, code != .corrupt || !node.usesImages {
+        } else if node.process?.hasFailedSync == true, code != .foreign, code != .amnesiac,
+            code != .corrupt || !node.usesImages
+        {
             // A disk that fails is no reason to find fault with the data.
             world.coverage.add(.stoppedByDisk)
         } else if !isRolledBackToOnlyVoter(node, code) {

@@ -5,6 +5,8 @@ import RaftMembership
 struct DivergenceOracle {
     /// The node that is made to diverge; nil until it first does.
     private(set) var victim: Int?
+    /// The number of times that it was made to diverge.
+    private(set) var count = 0
     /// Whether the first fault no longer tells which state is right, because an operator has chosen one, or catch-up
     /// snapshots have replaced all correct ones.
     var isSettled = false
@@ -19,6 +21,7 @@ struct DivergenceOracle {
     mutating func diverge(_ node: SimulatedNode, after index: LogIndex, repeats: Bool) {
         victim = victim ?? node.index
         due = (index, repeats)
+        count += 1
     }
 
     /// Returns whether the state of a node is wrong after the entry at `index`.
@@ -59,7 +62,7 @@ extension SafetyProperties {
             if wrong < membership.voters.count { fail("H4", "leader \(leader) takes diverged states for equal") }
             divergence.isSettled = true
         }
-        guard divergence.victim != nil, !divergence.isSettled else { return }
+        guard divergence.victim != nil, !world.steers(.settledDivergence, if: divergence.isSettled) else { return }
         let quarantined = membership.voters.filter(audit.isQuarantined)
         if 2 * quarantined.count > membership.voters.count, !quarantined.allSatisfy(before.isQuarantined) {
             fail("H4", "one node has diverged, but leader \(leader) quarantines the majority \(quarantined)")

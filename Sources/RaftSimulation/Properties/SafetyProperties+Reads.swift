@@ -6,7 +6,6 @@ extension SafetyProperties {
     /// Checks that a voter keeps its promise to vote for no other node, by its own clock, in later terms and after
     /// restarts too (rules R4, R6). A leadership transfer by that leader or a later one ends the promise (rule R5).
     func checkPromise(_ envelope: Envelope, from node: SimulatedNode) {
-        guard node.corruption == nil else { return }
         switch envelope.message {
         case .appendReply(let reply): recordPromise(reply.promise, in: reply.term, of: node)
         case .heartbeatReply(let reply): recordPromise(reply.promise, in: reply.term, of: node)
@@ -95,7 +94,8 @@ extension SafetyProperties {
         world.coverage.add(.readIndexAtOnce)
     }
 
-    private func count(committedBy instant: Instant) -> Int {
+    /// Returns the number of entries that were committed before an instant.
+    func count(committedBy instant: Instant) -> Int {
         var low = 0
         var high = committedAt.count
         while low < high {

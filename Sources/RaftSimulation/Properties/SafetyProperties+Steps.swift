@@ -19,6 +19,7 @@ extension SafetyProperties {
         if engine.commitIndex < seen.commitIndex {
             fail("C2", "the commit index of \(node.id) fell from \(seen.commitIndex) to \(engine.commitIndex)")
         } else if engine.commitIndex > seen.commitIndex {
+            checkCommittedTerm(engine, after: input, since: seen)
             checkCommits(from: seen.commitIndex.next, engine, since: seen)
         }
         checkBase(engine, on: node)
@@ -193,6 +194,22 @@ extension SafetyProperties {
                 "S5", "\(node.id) cuts its log after \(engine.log.base), while \(peer) gets a snapshot of \(offer.last)"
             )
         }
+    }
+
+    /// Checks that a leader advances its commit index only to an entry of its own term (§5.4.2, rule C1).
+    ///
+    /// A wrong commit shows here at once. To lose the entry, the elections of figure 8 would have to follow.
+    private func checkCommittedTerm(_ engine: RaftEngine, after input: Input, since seen: Observation) {
+        guard seen.role == .leader, seen.term == engine.term, let term = engine.log.terms.term(at: engine.commitIndex),
+            term != engine.term
+        else { return }
+        // A peer that has lost its snapshot tells the leader that the entries in it were committed before (rule D3).
+        if case .received(let envelope) = input, case .logCorrupt = envelope.message,
+            engine.commitIndex <= lastCommitted
+        {
+            return
+        }
+        fail("C1", "\(engine.member) leads term \(engine.term), but commits \(engine.commitIndex)@\(term) by itself")
     }
 
     /// Checks each commit. The first node to commit an entry needs a quorum of disks that hold it (D1, L10, C1, C3),

@@ -9,7 +9,7 @@ struct SessionOracle {
         case executed
         /// Executed before, at this index.
         case repeated(LogIndex)
-        /// The session is not open, the command was answered before, or there is no capacity for its result.
+        /// The session is not open, the command was answered before, or there is no capacity for its result or key.
         case refused
     }
 
@@ -34,8 +34,14 @@ struct SessionOracle {
     private var members: [NodeID: (run: MemberRun, lowest: UInt64)] = [:]
     /// The index at which each forwarded command was executed.
     private var forwarded: [Forwarded: LogIndex] = [:]
-    /// The index at which each idempotency key was executed. No run is long enough for one to expire.
-    private var keys: [IdempotencyKey: LogIndex] = [:]
+    /// The idempotency keys that have not expired, each with the index at which it was executed.
+    private var keys: [IdempotencyKey: (index: LogIndex, expiry: UInt64)] = [:]
+    /// The number of executions of each key, also of those that have expired.
+    private(set) var executions: [IdempotencyKey: Int] = [:]
+    /// The keys that were in the log again after their expiry.
+    private(set) var outlivedKeys: Set<IdempotencyKey> = []
+    /// The last entry that found no capacity for its session, its result or its key; nil if there is none.
+    private(set) var lastOverload: LogIndex?
     private var fates: [LogIndex: Fate] = [:]
     private var next = LogIndex(1)
 
@@ -59,6 +65,10 @@ struct SessionOracle {
             closeSessions(outside: payload.membership)
         }
         guard let extensions = entry.extensions(at: 0) else { return }
+        if let leaderTime = extensions.leaderTime {
+            time = max(time, leaderTime)
+            sessions.removeAll { time - $0.lastUsed > limits.timeout }
+        }
         if let call = extensions.forwarded {
             fates[entry.firstIndex] = decide(call, at: entry.firstIndex)
             // A command that exceeds its budget has no result yet, so its serial comes again (rule C21).
@@ -71,14 +81,10 @@ struct SessionOracle {
                 fates[entry.firstIndex] = .refused
             }
         }
-        if let key = extensions.keyed?.key, fates[entry.firstIndex, default: .executed] == .executed {
-            fates[entry.firstIndex] = keys[key].map(Fate.repeated) ?? .executed
-            // A new key does not keep the refusal during a switch of the library, so a retry is applied (rule C17).
-            if !isSwitching { keys[key] = keys[key] ?? entry.firstIndex }
+        if let call = extensions.keyed, fates[entry.firstIndex, default: .executed] == .executed {
+            fates[entry.firstIndex] = decide(call, at: entry.firstIndex, isSwitching: isSwitching)
         }
-        guard let leaderTime = extensions.leaderTime else { return }
-        time = max(time, leaderTime)
-        sessions.removeAll { time - $0.lastUsed > limits.timeout }
+        guard extensions.leaderTime != nil else { return }
         if entry.kind(at: 0) == .session {
             switch entry.sessionOrder(at: 0) {
             case .open(let nonce, let limits):
@@ -87,7 +93,10 @@ struct SessionOracle {
                 while sessions.count >= limits.sessions, time - sessions[0].lastUsed > limits.timeout / 60 {
                     sessions.removeFirst()
                 }
-                guard sessions.count < limits.sessions else { return }
+                guard sessions.count < limits.sessions else {
+                    lastOverload = entry.firstIndex
+                    return
+                }
                 sessions.append(Session(id: SessionID(index: entry.firstIndex, nonce: nonce), lastUsed: time))
             case .close(let id): sessions.removeAll { $0.id == id }
             case .digest, .scrub, .retest, .library, .reject, nil: break
@@ -115,8 +124,31 @@ struct SessionOracle {
         session.done = session.done.filter { $0.key >= session.lowest }
         if call.serial < session.lowest { return .refused }
         if let first = session.done[call.serial] { return .repeated(first) }
-        guard session.done.count < limits.results else { return .refused }
+        guard session.done.count < limits.results else {
+            lastOverload = index
+            return .refused
+        }
         session.done[call.serial] = index
+        return .executed
+    }
+
+    private mutating func decide(_ call: KeyedCall, at index: LogIndex, isSwitching: Bool) -> Fate {
+        if let first = keys[call.key], first.expiry >= time { return .repeated(first.index) }
+        if executions[call.key] != nil {
+            outlivedKeys.insert(call.key)
+        }
+        // Only a small capacity is worth the search. A key counts with its length and 256 bytes.
+        if UInt64(keys.count * 512) >= call.capacity {
+            keys = keys.filter { $0.value.expiry >= time }
+            guard keys.keys.reduce(0, { $0 + $1.bytes.count + 256 }) < call.capacity else {
+                lastOverload = index
+                return .refused
+            }
+        }
+        // A new key does not keep the refusal during a switch of the library, so a retry is applied (rule C17).
+        guard !isSwitching else { return .executed }
+        keys[call.key] = (index, time + call.timeout)
+        executions[call.key, default: 0] += 1
         return .executed
     }
 

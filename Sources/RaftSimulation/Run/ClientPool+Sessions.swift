@@ -183,10 +183,21 @@ extension ClientPool {
                 client: client, operation: pending.operation, answer: nil, invoked: pending.invoked, returned: nil))
     }
 
-    /// Records the operations that the end of the run interrupted.
+    /// Records the operations that the end of the run interrupted, and those that outlived their idempotency keys.
     func closeHistory() {
         for client in clients.indices {
             if let pending = clients[client].session?.pending { recordUnknown(pending, client) }
+        }
+        // A retry after the expiry of its key is a new command (rule W12), so each execution may have taken effect.
+        var outlived = core.properties.sessions.outlivedKeys
+        core.world.coverage.add(.keyExpired, outlived.count)
+        for call in calls where !outlived.isEmpty {
+            guard let operation = call.operation, let key = call.session?.key, outlived.remove(key) != nil else {
+                continue
+            }
+            let record = WorkloadRecord<Work.Operation, Work.Answer>(
+                client: call.client, operation: operation, answer: nil, invoked: call.invoked, returned: nil)
+            history += repeatElement(record, count: core.properties.sessions.executions[key, default: 0])
         }
     }
 

@@ -274,7 +274,9 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
                 call.process.node, at: position, atMost: age + (isLate ? cluster.now - call.invoked : 0))
             return
         }
-        if proof == .lease, !isLate { core.properties.answeredByLease(call.process.node) }
+        if proof == .lease, !core.world.steers(.lateRead, if: isLate) {
+            core.properties.answeredByLease(call.process.node)
+        }
         switch call.reading {
         case .lease: core.world.coverage.add(proof == .lease ? .leaseRead : .leaseReadByRound)
         case .follower: core.world.coverage.add(.followerRead)
@@ -322,11 +324,31 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
 
     /// Handles a rejected call. The error may name the leader.
     func reject(_ number: Int, _ error: RaftError) {
+        if error.code == .overloaded { checkOverload(of: calls[number], error) }
         guard !calls[number].isSettled else { return }
         calls[number].isSettled = true
         attemptWasRejected(number, error)
         clients[calls[number].client].target = error.leader?.id.simulatedIndex
         goOn(number)
+    }
+
+    /// Checks that a call is rejected as overloaded only if the run can reach a limit (rules P8, W4, W12).
+    ///
+    /// The oracle knows when sessions and keys are at their limits. For the queues, recounts show a leak.
+    private func checkOverload(of call: Call, _ error: RaftError) {
+        let properties = core.properties
+        _ = properties.sessionFate(at: properties.lastCommitted)
+        let usesTable = call.session != nil || call.operation == nil
+        let invoked = Instant(nanoseconds: core.world.now.rawValue - (cluster.now - call.invoked))
+        let before = properties.count(committedBy: invoked)
+        if usesTable, let index = properties.sessions.lastOverload, index.rawValue > before {
+            return core.world.coverage.add(.tableFull)
+        }
+        let options = core.options
+        let mayWait = call.payload != nil || usesTable
+        let isLimited = options.hasSmallQueues || mayWait && (options.has(.space) || options.has(.transactions))
+        guard !core.world.steers(.overloadedQueue, if: isLimited) else { return }
+        core.world.fail("P8", "node \(call.process.node.id) is far from all limits, but rejects a call: \(error)")
     }
 
     func goOn(_ number: Int) {

@@ -85,6 +85,7 @@ public final class Simulation<Work: Workload> {
         }
         formWhenPristine()
         keepCopies()
+        keepRecounting()
         if plan.cluster.autopilot == nil { bootstrapWipedNode() }
         clients.start()
         if let end = plan.end {
@@ -125,13 +126,26 @@ public final class Simulation<Work: Workload> {
         }
     }
 
+    /// Checks the totals of all nodes every second, because a restart would hide a leak.
+    private func keepRecounting() {
+        core.world.after(second) { [unowned self] in
+            for node in core.nodes {
+                core.checkTotals(of: node, isIdle: false)
+            }
+            keepRecounting()
+        }
+    }
+
     /// Asks a node with an empty disk to form the cluster, as an operator might who takes it for a new one. It must
     /// form no other one (rules M9, M10).
     private func bootstrapWipedNode() {
         core.world.after(second / 4) { [unowned self] in
             let named = core.nodes.prefix(plan.cluster.nodes)
             let members = Dictionary(uniqueKeysWithValues: named.map { ($0.id, ["memory:\($0.id)"]) })
+            // Without any founder's data, they would rightly form another cluster while the survivors are offline.
+            let hasWitness = named.contains { $0.disk.image.hardState?.cluster != nil }
             for node in core.nodes where node.disk.hasLostData && node.disk.image.hardState?.cluster == nil {
+                guard !core.world.steers(.lastFounder, if: !hasWitness) else { continue }
                 cluster.raft(node)?.bootstrap(members) { [unowned core] in
                     core.properties.checkBootstrapResult(node, $0)
                 }

@@ -9,7 +9,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case formationQuery, formationAnswer, adopt, outdatedIncarnation, readIndex, readIndexReply
     case forwardedCommands, commandsRejected, standing
     // What the network did.
-    case messageLost, messageDoubled, messageLate, messageClogged, messageBeforeStart
+    case messageLost, messageDoubled, messageLate, messageClogged, messageBeforeStart, messageDecoded
     // Changes of role.
     case becameFollower, becamePreCandidate, becameCandidate, becameLeader, leaderChanged, quorumLost
     // Configurations.
@@ -30,6 +30,8 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case callTimedOut
     // Client sessions.
     case sessionOpened, sessionRepeated, sessionRefused, sessionExpired
+    /// A session or an idempotency key was rejected at its limit, and a retry came after its key had expired.
+    case tableFull, keyExpired
     // Commands that a member has forwarded: applied, and in the log once more, because the member has repeated them.
     case forwardedApplied, forwardedRepeated
     // Clusters.
@@ -63,9 +65,13 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // The audit.
     case scrubBegun, probationEnded, inheritedStateTrusted, releaseEstablished, quarantineBegun, repairBegun
     case splitUndecided, stateKept, sparedStateSaved
+    /// A node with a careless release was on probation, while no reference served.
+    case heldWithoutReference
     // Restored volumes, and their outcomes.
     case restoredBesideOthers, restoredWhileDown, restoredEarlierIncarnation, restoredTogether
     case restoredBehindAcknowledged, restoreDetected, restoreUndetected
+    /// A reverted voter ran beside a voter that did not remember its later run.
+    case rememberedBySome
     // The effects of other features.
     case autopilotActed, preferredLeader, keyRetried, timerSet
     // Phase 2.
@@ -85,10 +91,11 @@ extension CoveragePoint {
     }
 }
 
-/// The number of times that each point and each kind of fault occurred.
+/// The number of times that each point, each kind of fault and each kind of steering occurred.
 package struct Coverage: Sendable {
     private var counts = [Int](repeating: 0, count: CoveragePoint.allCases.count)
     package internal(set) var faults: [FaultKind: Int] = [:]
+    package internal(set) var steering: [Steering: Int] = [:]
 
     package init() {}
 
@@ -99,5 +106,6 @@ package struct Coverage: Sendable {
     package mutating func merge(_ other: Coverage) {
         for position in counts.indices { counts[position] += other.counts[position] }
         faults.merge(other.faults, uniquingKeysWith: +)
+        steering.merge(other.steering, uniquingKeysWith: +)
     }
 }

@@ -118,6 +118,23 @@ struct PhaseTests {
         }
     }
 
+    @Test("Each voter leads in phase 3, and one member that cannot write fails the run", .slow)
+    func everyMember() throws {
+        let working = try start(features: [])
+        try Phases.run(on: working, writing: command)
+        #expect(working.core.nodes.allSatisfy { $0.leadingSince > .origin })
+
+        let cluster = try start(features: [])
+        let phases = Phases(of: cluster)
+        cluster.core.write = { [unowned cluster] process, completion in
+            guard process.node.index > 0 else { return }
+            cluster.write(command, at: process, completion: completion)
+        }
+        try phases.runLiveness()
+        let violation = #expect(throws: Violation.self) { try phases.runRecovery() }
+        #expect(violation?.property == "liveness")
+    }
+
     @Test("Claims under lasting faults survive reads, writes and crashes (H1, H2, H3)")
     func claims() throws {
         var coverage = Coverage()

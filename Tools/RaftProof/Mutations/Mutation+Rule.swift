@@ -53,7 +53,7 @@ extension Mutation {
             "H4"
         case .assumeMatch, .hintMovesMatch: "P1"
         case .acceptEarlierStream: "P3"
-        case .leakInflight: "P4"
+        case .leakInflight, .leakHeldBytes: "P4"
         case .probeWithoutBackoff: "P5"
         case .ignoreUncommittedCap: "P8"
         case .readWithoutRound, .readBeforeApplied: "R1"
@@ -126,7 +126,7 @@ extension Mutation {
         case .skipChecksums, .campaignCorrupt, .voteByIntactLog, .repairByTruncation, .joinHistories: "D3"
         case .forgetAbandonedProposals, .forwardTruncated, .forwardCovered: "W2"
         case .succeedByIndex: "W3"
-        case .applyForwardedAgain, .nameRunByCounter: "W6"
+        case .applyForwardedAgain, .nameRunByCounter, .keepForwardingWindows: "W6"
         case .answerOtherMembers: "W7"
         case .rejectSentCalls, .rejectSentToEarlierLeader, .appendRejectedDuplicate, .appendForwardedOfOtherTerm: "W8"
         case .forwardFromAnywhere: "W9"
@@ -180,8 +180,7 @@ extension Mutation {
         case .keepUnfitVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
             .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress, .forgetReadReplica:
             .discovery
-        case .trustOneOldVoter: nil
-        case .keepWithoutCompaction, .neverAllowRepair: nil
+        case .trustOneOldVoter, .endProbationWithoutReference, .keepWithoutCompaction, .neverAllowRepair: nil
         default: ["C22": .poison, "H4": .divergence, "H7": .releases, "T4": .releases, "S13": .join][rule]
         }
     }
@@ -193,6 +192,8 @@ extension Mutation {
         guard script == nil else { return SimulationNeeds() }
         return switch self {
         case .trustOneOldVoter: SimulationNeeds([.divergence, .rollouts])
+        case .endProbationWithoutReference: SimulationNeeds([.divergence], faults: [.carelessRelease])
+        case .leakHeldBytes: SimulationNeeds([.heavyCommands])
         case .giveUpVoteForLaterRun: SimulationNeeds([.restores], faults: [.restoreVolumes])
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: SimulationNeeds([.restores])
         case .forgetLaterRuns: SimulationNeeds([.dataLoss], faults: [.rollbackWithMark])

@@ -22,8 +22,7 @@ package enum MutationCatalogue {
         // The answer includes everything that any client was told: a leader answers with what it has applied.
         .readBeforeApplied,
         // Each needs an order of messages that is rare in random runs.
-        .tellUncommittedRemoval, .commitEarlierTerm, .lateRoundConfirms, .ignoreTermInReplies,
-        .completionByIndex,
+        .tellUncommittedRemoval, .lateRoundConfirms, .ignoreTermInReplies, .completionByIndex,
         .readWithoutRound, .countLearnerRequest, .answerLaterRequests,
         // A redundant check: the sender of such a request has not voted in a later term either.
         .countOlderRequest,
@@ -63,8 +62,8 @@ package enum MutationCatalogue {
         .appendForwardedOfOtherTerm,
         // Each costs only time or a term while a fault lasts.
         .campaignWhileHung, .preVoteWithStalledDisk,
-        // No simulated reference crashes in a loop, or is late beside a wrong release.
-        .repeatProbation, .endProbationWithoutReference,
+        // No simulated reference crashes in a loop.
+        .repeatProbation,
         // Needs the source of a repair to fail before the next comparison, beside a voter that lags.
         .purgeInRepair,
         // An operator keeps a state only in phase 3, when no further node fails.
