@@ -120,6 +120,18 @@ struct ProcedureTests {
         #expect((steps != nil) == isCorrupt)
     }
 
+    @Test("A replaced state can be kept while all members outside quarantine agree (H4)")
+    func replacedByEqual() throws {
+        var own = MemberReport(try Leader().status, state: .ready)
+        own.status.membership.audit.isUndecided = false
+        own.status.membership.audit.record(.init(on: 3, foundAt: 5))
+        var original = own
+        own.status.copiedAt = 6
+        original.status.member = Member(id: 2, incarnation: 1)
+        let view = ClusterView(own: own, others: [original])
+        #expect(try StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(steady: .zero, ofDay: 1)).count > 1)
+    }
+
     @Test("A call takes no further step after its operator has left (N3)")
     func cancellation() throws {
         var leader = try Leader()

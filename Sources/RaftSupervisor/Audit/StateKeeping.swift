@@ -29,12 +29,12 @@ struct StateKeeping: Procedure {
             throw RaftError(
                 .changeRejected, "node \(node) is offline, halted, corrupt or far behind: see raftctl status")
         }
-        // The operator may have inspected a state that a snapshot has replaced since. A corrupt member is no other choice:
-        // it cannot be kept, and is not repaired until a state is.
+        // The operator may have inspected a state that a snapshot has replaced since. That is harmless among members
+        // that agree. And a corrupt member is no other choice: it cannot be kept, and its repair waits for this call.
         let found = recorded.isQuarantined(node) ? recorded[node]?.foundAt : nil
-        let originals = view.reports.filter { !$0.isCorrupt }.map(\.status)
-            .filter { $0.copiedAt ?? .zero < found ?? recorded.decidedAt }
-            .map(\.node).filter { leader.membership.kind(of: $0) == .voter }
+        let disputed = found ?? (recorded.isUndecided ? recorded.decidedAt : nil)
+        let originals = view.reports.filter { !$0.isCorrupt && $0.status.copiedAt ?? .zero < disputed ?? .zero }
+            .map(\.status.node).filter { leader.membership.kind(of: $0) == .voter }
         guard originals.isEmpty || originals.contains(node) else {
             throw RaftError(
                 .changeRejected,
