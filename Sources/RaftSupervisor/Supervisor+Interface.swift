@@ -102,7 +102,7 @@ extension Supervisor {
 
     /// A call of an operator.
     package enum Call: Sendable {
-        /// Asks all members for their reports. Callers that come at the same time share one survey.
+        /// Asks all members for their reports. Callers that come during one survey share the next.
         case survey
         /// `raftctl verify --keep`, on the leader.
         case keepState(of: NodeID)

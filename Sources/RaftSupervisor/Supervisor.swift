@@ -123,7 +123,9 @@ package struct Supervisor: Sendable {
     private mutating func receive(
         _ round: DiscoveryRound, _ status: RaftStatus, for requester: Requester, at now: Duration
     ) {
-        guard let findings = discovery?.findings(of: round, status: status) else { return }
+        guard let findings = discovery?.findings(of: round, status: status) else {
+            preconditionFailure("only a node with discovery may be asked to bootstrap")
+        }
         if case .call(let id) = requester {
             calls.receive(findings, for: id, &effects, at: now)
         } else {

@@ -24,11 +24,8 @@ extension Raft {
     public func change(
         _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil
     ) async throws(RaftError) -> LoggedMembership {
-        try await change(ChangeRequest(changes, expected: expected))
-    }
-
-    package func change(_ request: ChangeRequest) async throws(RaftError) -> LoggedMembership {
-        try await submitUnlessCancelled { .change(request, trace: callerTrace, $0) }
+        let request = ChangeRequest(changes, expected: expected)
+        return try await submitUnlessCancelled { .change(request, trace: callerTrace, $0) }
     }
 
     // MARK: Autopilot

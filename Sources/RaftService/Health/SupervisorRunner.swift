@@ -192,7 +192,9 @@ package final class SupervisorRunner: Sendable {
         let result = await serve(.call(id), from: .called(call, id: id), otherwise: .cancelled(id: id))
         if let result { return try result.get() }
         if Task.isCancelled { throw RaftError(.cancelled, "the call was cancelled", outcome: .unknown) }
-        throw RaftError(.stopped, "this node has stopped: ask another node")
+        // Any other call may have appended its decision.
+        let outcome: RaftError.Outcome = if case .survey = call { .rejected } else { .unknown }
+        throw RaftError(.stopped, "this node has stopped: ask another node", outcome: outcome)
     }
 
     /// Runs discovery, and the autopilot if it is on, until the task is cancelled.

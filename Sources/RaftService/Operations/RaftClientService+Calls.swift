@@ -39,17 +39,17 @@ extension RaftClientService {
                 membership: await self.raft.status().membership)
         }
         calls.serve(KeepState.self) { call in
-            guard case .askNewLeader = try await self.supervisor.call(.keepState(of: call.node)) else {
+            guard case .askNewLeader = try await self.callOnLeader(.keepState(of: call.node)) else {
                 return .init(isKept: true)
             }
             return .init(isKept: false)
         }
         calls.serve(ClearDivergence.self) { _ in
-            _ = try await self.supervisor.call(.clearDivergence)
+            _ = try await self.callOnLeader(.clearDivergence)
             return .init()
         }
         calls.serve(SkipEntry.self) { call in
-            let reply = try await self.supervisor.call(.skipEntry(call.index, call.goal, acceptsLoss: call.acceptsLoss))
+            let reply = try await self.callOnLeader(.skipEntry(call.index, call.goal, acceptsLoss: call.acceptsLoss))
             guard case .skipped(let needRestart) = reply else { preconditionFailure("a skip names its restarts") }
             return .init(needRestart: needRestart)
         }
@@ -57,5 +57,12 @@ extension RaftClientService {
             try await self.raft.changeLibrary(to: $0.library)
             return .init()
         }
+    }
+
+    /// Carries out a procedure. Any other node than the leader redirects the client first, and spares it a survey.
+    private func callOnLeader(_ call: Supervisor.Call) async throws(RaftError) -> Supervisor.Reply {
+        let status = await raft.status()
+        guard status.role == .leader else { throw status.notLeaderError }
+        return try await supervisor.call(call)
     }
 }

@@ -17,6 +17,8 @@ final class SimulatedOperator {
     private var comparisons = 0
     /// The node whose state is to be kept.
     private var chosen: SimulatedNode?
+    /// The number of times that the leadership has gone to that node for this.
+    private var transfers = 0
     /// The nodes whose states could not be kept, since the last time that all were tried.
     private var rejected: [NodeID] = []
 
@@ -86,18 +88,22 @@ final class SimulatedOperator {
         chosen = untried.first { !core.properties.divergence.flawed.contains($0.index) } ?? untried.first
     }
 
-    /// Runs `raftctl verify --keep`, which asks again if the chosen node has become the leader.
+    /// Runs `raftctl verify --keep`, which asks the new leader, and gives up if the chosen node does not stay that.
     private func keepState(of node: SimulatedNode, asking leader: SimulatedNode) {
         call(.keepState(of: node.id), at: leader) { [weak self] answer in
             guard let self else { return }
             switch answer {
-            case .success(.askNewLeader): return
+            case .success(.askNewLeader):
+                transfers += 1
+                guard transfers == 3 else { return }
+                rejected.append(node.id)
             case .success: comparisons = 0
             case .failure(let error):
                 core.world.trace.record(core.world.now, .fault("the operator is told: \(error.message)"))
                 rejected.append(node.id)
             }
             chosen = nil
+            transfers = 0
         }
     }
 
