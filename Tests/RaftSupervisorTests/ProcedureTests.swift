@@ -108,16 +108,20 @@ struct ProcedureTests {
         #expect(leader.error?.code == .snapshotFailed)
     }
 
-    @Test("A replaced state can be kept if the only voter with its own is corrupt (H4)", arguments: [false, true])
-    func onlyOriginal(isCorrupt: Bool) throws {
+    @Test(
+        "A replaced state can be kept if the only voter with its own needs a snapshot (H4)",
+        arguments: [false, true], [false, true])
+    func onlyOriginal(isCorrupt: Bool, isBehind: Bool) throws {
         var own = MemberReport(try Leader().status, state: .ready)
         var original = own
         own.status.copiedAt = 6
+        own.status.purgedIndex = 6
         original.status.member = Member(id: 2, incarnation: 1)
+        original.status.lastIndex = isBehind ? 5 : 6
         original.isCorrupt = isCorrupt
         let view = ClusterView(own: own, others: [original])
         let steps = try? StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(steady: .zero, ofDay: 1))
-        #expect((steps != nil) == isCorrupt)
+        #expect((steps != nil) == (isCorrupt || isBehind))
     }
 
     @Test("A replaced state can be kept while all members outside quarantine agree (H4)")

@@ -30,11 +30,11 @@ struct StateKeeping: Procedure {
                 .changeRejected, "node \(node) is offline, halted, corrupt or far behind: see raftctl status")
         }
         // The operator may have inspected a state that a snapshot has replaced since. That is harmless among members
-        // that agree. And a corrupt member is no other choice: it cannot be kept, and its repair waits for this call.
+        // that agree. And a member that needs a snapshot is no other choice: it cannot lead before this call.
         let found = recorded.isQuarantined(node) ? recorded[node]?.foundAt : nil
-        let disputed = found ?? (recorded.isUndecided ? recorded.decidedAt : nil)
-        let originals = view.reports.filter { !$0.isCorrupt && $0.status.copiedAt ?? .zero < disputed ?? .zero }
-            .map(\.status.node).filter { leader.membership.kind(of: $0) == .voter }
+        let disputed = found ?? (recorded.isUndecided ? recorded.decidedAt : .zero)
+        let originals = view.reports.filter { !$0.isCorrupt && $0.status.lastIndex >= leader.purgedIndex }.map(\.status)
+            .filter { $0.copiedAt ?? .zero < disputed && leader.membership.kind(of: $0.node) == .voter }.map(\.node)
         guard originals.isEmpty || originals.contains(node) else {
             throw RaftError(
                 .changeRejected,
