@@ -136,6 +136,18 @@ struct ProcedureTests {
         #expect(try StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(steady: .zero, ofDay: 1)).count > 1)
     }
 
+    @Test(
+        "The status does not promise a repair whose majority needs a voter that is offline (H4)",
+        arguments: [false, true])
+    func offlineMajority(isOffline: Bool) throws {
+        var own = MemberReport(try Leader().status, state: .ready)
+        own.status.membership.audit.isUndecided = false
+        own.status.membership.audit.record(.init(on: 3, foundAt: 5))
+        own.lost[2] = isOffline ? .seconds(60) : nil
+        let problem = Diagnosis(ClusterView(own: own, others: [])).problems.first { $0.kind == .stateDiverged }
+        #expect(problem?.remedy == (isOffline ? .chooseState : .compare))
+    }
+
     @Test("A call takes no further step after its operator has left (N3)")
     func cancellation() throws {
         var leader = try Leader()

@@ -84,9 +84,11 @@ package struct DigestTally: Hashable, Sendable {
         confirmsInheritedState = agreeing == voters.count || candidates.contains { $0 == accepted }
     }
 
-    /// Returns whether the voters would be a majority if all that are not quarantined agreed.
-    package static func isMajorityPossible(in membership: Membership, status: (NodeID) -> RaftStatus?) -> Bool {
-        let digests = membership.members.map { ($0.member.id, StateDigest.value(hash: 0)) }
+    /// Returns whether these members would be a majority if all that are not quarantined agreed.
+    static func isMajorityPossible(among nodes: [NodeID], in membership: Membership, status: (NodeID) -> RaftStatus?)
+        -> Bool
+    {
+        let digests = nodes.map { ($0, StateDigest.value(hash: 0)) }
         return DigestTally(Dictionary(digests) { first, _ in first }, in: membership, status: status).majority != nil
     }
 }

@@ -57,7 +57,7 @@ extension Diagnosis {
             return ("wait: it is repaired with a snapshot while node \(sources) leads", Problem.watch, nil)
         }
         func status(of node: NodeID) -> RaftStatus? { view.reports.first { $0.status.node == node }?.status }
-        let isAutomatic = DigestTally.isMajorityPossible(in: membership, status: status)
+        let isAutomatic = DigestTally.isMajorityPossible(among: members.map(\.id), in: membership, status: status)
         if membership.audit.blames(status(of: verdict.node)?.executable ?? verdict.blamedRelease) {
             let result = isAutomatic ? "It is repaired once a majority agrees" : "Then \(Self.choice)"
             let advice =
@@ -68,6 +68,11 @@ extension Diagnosis {
         guard isAutomatic else {
             let advice = "too few independent voters are left for a majority, so \(Self.choice)"
             return ("\(advice): \(Self.guide)", "raftctl verify", .chooseState)
+        }
+        let running = members.filter { $0.silence == nil }.map(\.id)
+        guard DigestTally.isMajorityPossible(among: running, in: membership, status: status) else {
+            let advice = "its repair needs a majority, so start the voters that are offline. If they are lost"
+            return ("\(advice), \(Self.choice): \(Self.guide)", Problem.watch, .chooseState)
         }
         let others = membership.members.map(\.member.id).filter { !membership.audit.isQuarantined($0) }.map(status)
         if let own = status(of: verdict.node), !others.contains(where: { $0?.mayRepair(own, under: verdict) ?? true }) {
