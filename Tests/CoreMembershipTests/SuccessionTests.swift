@@ -450,8 +450,7 @@ struct SuccessionTests {
         view.fitness.runsOtherRelease = true
         view.membership.audit.record(StateAudit.Verdict(on: 3, foundAt: 1))
         var policy = SuccessionPolicy(leader.engine.options)
-        let transfer = policy.decide(view)
-        withKnownIssue("it stays only while a split is undecided") { #expect(transfer == nil) }
+        #expect(policy.decide(view) == nil)
     }
 
     @Test(

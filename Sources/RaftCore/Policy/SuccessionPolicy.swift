@@ -232,11 +232,14 @@ struct SuccessionPolicy {
             peer.mayLead, view.fitness.isLowOnSpace || !peer.fitness.isLowOnSpace,
             view.time >= unanswered[peer.member.id]?.end ?? .zero
         else { return false }
-        // An operator must be able to drain the last node of a rollout, and to decide a split for any node (H4).
+        // An operator must be able to drain the last node of a rollout, and to keep the state of any node, which
+        // must then lead until it has repaired the others (H4).
         let established = view.peers.count {
             view.membership.kind(of: $0.member.id) == .voter && !$0.fitness.runsOtherRelease
         }
-        return !view.isChosen || established > 1 && !view.membership.audit.isUndecided
+        let audit = view.membership.audit
+        let hasDiverged = audit.isUndecided || view.peers.contains { audit.isQuarantined($0.member.id) }
+        return !view.isChosen || established > 1 && !hasDiverged
     }
 
     /// Returns whether a new leader cannot know yet that no voter of the established release will take over.
