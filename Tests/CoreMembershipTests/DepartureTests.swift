@@ -44,6 +44,20 @@ struct DepartureTests {
         #expect(leader.peer(3) == nil && leader.engine.nonMemberPeers.isEmpty)
     }
 
+    @Test("A member that has left and is added again in the same term gets a stream that it has not had (P3)")
+    func addedAfterDeparture() throws {
+        var leader = try Self.removing()
+        let former = try #require(leader.peer(3)?.stream)
+        leader.acknowledge(3)
+        leader.beat([2, 3], times: 3)
+        try #require(leader.peer(3) == nil)
+        leader.step(.reached(TestEngine.member(3)))
+        leader.change(.add(3, addresses: ["memory:3"], as: .learner))
+        leader.settle([2])
+        leader.beat([2])
+        #expect(try #require(leader.peer(3)?.stream) > former)
+    }
+
     @Test("Messages to a removed member that were lost are sent again (M6, P4)")
     func lossOnTheWay() throws {
         var leader = try TestEngine.leader()

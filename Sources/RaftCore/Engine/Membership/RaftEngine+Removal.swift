@@ -23,8 +23,8 @@ extension RaftEngine {
             guard var peer = former, peer.departure == nil else {
                 // `matchIndex` starts at 0, whatever the peer has (rule P1). The peer has a full timeout to answer.
                 // That also holds for a member that is added again, whose streams must keep rising (rule P3).
-                var peer = Progress(
-                    member: record.member, nextIndex: log.last.index.next, stream: former.map { $0.stream &+ 1 } ?? 0)
+                let stream = former.map { $0.stream &+ 1 } ?? leadership.highestDepartedStream
+                var peer = Progress(member: record.member, nextIndex: log.last.index.next, stream: stream)
                 peer.times.lastHeard = now
                 aligned.append(peer)
                 leadership.transfers.removeAll { $0.member == record.member }
@@ -89,6 +89,7 @@ extension RaftEngine {
             if !knows {
                 effects.append(.trace(.departureGivenUp(peers[slot].member.id)))
             }
+            leadership.highestDepartedStream = max(leadership.highestDepartedStream, peers[slot].stream)
             leadership.progress.remove(at: slot)
             hasChanged = true
         }

@@ -10,6 +10,8 @@ package struct Leadership: Hashable, Sendable {
     /// The progress of each peer, by its slot in the effective configuration. Removed members that must still learn of
     /// their removal follow after the members.
     package internal(set) var progress: [Progress] = []
+    /// The highest stream of a removed member that is no longer in `progress`. Its replies may still arrive (rule P3).
+    var highestDepartedStream: UInt32 = 0
     /// The snapshot transfers, at most one for each peer.
     package internal(set) var transfers: [SnapshotTransfer] = []
     /// The peers whose last transfer was aborted, and that have not caught up since.
