@@ -226,12 +226,21 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
             core.world.coverage.add(.refusedDuringSwitch)
             attemptWasRefused(number)
             reject(number, error)
+        case .failure(let error) where error.code == .refused && mayHaveDroppedValue(of: error, in: calls[number]):
+            settle(number, nil)
         case .failure(let error) where error.code == .refused:
             settle(number, workload.answer(to: operation, refusal: error))
         case .failure:
             core.world.coverage.add(.proposalUnknown)
             settle(number, nil)
         }
+    }
+
+    /// Returns whether a retry may have learned only that its command was refused, because the results of idempotency
+    /// keys are at their limit (rule W12).
+    private func mayHaveDroppedValue(of refusal: RaftError, in call: Call) -> Bool {
+        refusal.refusalValue == nil && call.session != nil && clients[call.client].session?.usesKeys == true
+            && core.options.raft.idempotencyKeyBytes < RaftOptions().idempotencyKeyBytes
     }
 
     /// Checks that the entry committed at `index` is this command, and was applied there (rule W3).
