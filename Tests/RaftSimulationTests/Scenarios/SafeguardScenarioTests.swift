@@ -73,6 +73,30 @@ struct SafeguardScenarioTests {
         try await Self.put("later", at: try await cluster.leader(among: [reverted, lagging]), in: cluster)
     }
 
+    @Test("A lagging voter that has missed its own promotion elects no reverted one (M10)")
+    func revertedBesideOutdated() async throws {
+        var options = ClusterOptions()
+        options.learners = 1
+        let cluster = try await Self.started(options)
+        let (leader, reverted, lagging) = try await Self.roles(in: cluster)
+        let leading = try cluster.find(leader)
+        leading.process?.driver?.submit(.change(ChangeRequest([.promote(lagging)])) { _ in })
+        try cluster.core.world.run(for: 1_000_000_000) { leading.process?.driver?.engine.membership.isJoint == true }
+        try await cluster.cut(from: leader, to: lagging)
+        try cluster.pass(.seconds(1))
+        let copy = try await Self.snapshotAndReboot(reverted, in: cluster)
+        try await Self.put("new", at: leader, in: cluster)
+        try await cluster.kill(leader)
+        try await cluster.kill(reverted)
+        cluster.core.restore(copy, on: try cluster.find(reverted))
+        try await cluster.start(reverted)
+        try withKnownIssue("by its outdated configuration, no quorum can do without the reverted voter") {
+            try cluster.pass(.seconds(5))
+        } matching: {
+            $0.error.map { "\($0)".contains("leader completeness") } == true
+        }
+    }
+
     @Test("A reverted voter does not help to elect a second leader of a term (M10, V3)")
     func revertedVote() async throws {
         let cluster = try await Self.started()
