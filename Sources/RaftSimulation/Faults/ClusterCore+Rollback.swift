@@ -167,18 +167,7 @@ extension ClusterCore {
     ///   - lost: The end of the log before the rollback.
     ///   - hard: The hard state with which the reverted voter starts next.
     private func isProtected(_ lost: LogID, ofVoterWith hard: HardState) -> Bool {
-        otherVoters(than: hard.member.id).allSatisfy { peer in
-            !peer.isUp || peer.holds(lost) || peer.remembersRun(after: hard) && canSpare(hard.member, inViewOf: peer)
-        }
-    }
-
-    /// Returns whether a peer takes the other voters for a quorum, now and while it catches up. Otherwise its memory
-    /// withholds no vote, which is a known issue if its configuration is outdated.
-    private func canSpare(_ member: Member, inViewOf peer: SimulatedNode) -> Bool {
-        guard let own = peer.process?.driver?.engine.effective, !own.membership.isEmpty else { return false }
-        return properties.configurations.allSatisfy { logged in
-            logged.id.index < own.id.index || properties.isQuorum(of: logged.membership) { $0 != member }
-        }
+        otherVoters(than: hard.member.id).allSatisfy { !$0.isUp || $0.holds(lost) || $0.remembersRun(after: hard) }
     }
 
     private func otherVoters(than id: NodeID) -> [SimulatedNode] {

@@ -21,9 +21,12 @@ extension RaftEngine {
     /// Returns whether this node neither grants a vote to a peer nor counts its vote.
     ///
     /// A peer that was rolled back may have forgotten a vote, or entries that only it and the last leader had. But if
-    /// the voters without doubt are no quorum, nobody could be elected to give it these entries again.
+    /// the voters without doubt are no quorum, nobody could be elected to give it these entries again. Only a voter
+    /// outside a joint configuration can know that: for any other node, the cluster may have changed without it.
     package func withholdsVotes(from peer: Member) -> Bool {
-        knownPeers.doubts(peer) && quorum.isSatisfied { !knownPeers.doubts(membership.members[$0].member) }
+        guard knownPeers.doubts(peer) else { return false }
+        return !isVoter || membership.isJoint
+            || quorum.isSatisfied { !knownPeers.doubts(membership.members[$0].member) }
     }
 
     // MARK: Suspects (rule L3)
