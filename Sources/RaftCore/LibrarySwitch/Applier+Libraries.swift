@@ -105,6 +105,10 @@ extension Applier {
         if let key = extensions?.keyed?.key, state.sessions.keys.contains(key) { return false }
         var call: CommandInSession?
         if let forwarded = extensions?.forwarded {
+            // A refused command opens the session of its run too, which then shuts out an earlier one (M10, W6).
+            if let own = state.ownRun, forwarded.run.provesRollback(of: own) {
+                reportRollback(provenBy: forwarded.run)
+            }
             guard state.sessions.members.begin(forwarded) == .execute else { return false }
             call = .member(forwarded)
         } else if let own = extensions?.call {

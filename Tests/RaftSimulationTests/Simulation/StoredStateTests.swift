@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftMemory
 import RaftProof
 import Synchronization
 import TestHelpers
@@ -78,6 +79,39 @@ struct StoredStateTests {
         withKnownIssue("the only intact state is behind both compacted logs") {
             #expect(leader.disk.database.committed.corruption == nil)
         }
+    }
+
+    @Test("A reverted node finds its later run by a command that was refused during a library switch (M10, C17)")
+    func laterRunInSwitch() throws {
+        var options = ClusterOptions()
+        options.isStored = true
+        options.features = [.stored, .library]
+        let cluster = try Cluster(options, seed: 1) { RegisterMachine() }
+        let core = cluster.core
+        try cluster.run(for: 2 * second)
+        let follower = try #require(core.nodes.first { !$0.isLeader })
+        let request = SessionRequest.library(.begin("Library 1"))
+        let proposal = CallbackProposal<Void>(payload: [], session: request, isRemote: true) { _ in }
+        try leader(of: cluster).process?.driver?.submit(proposal: proposal)
+        let copy = follower.disk.makeCopy(mark: follower.mark.stored)
+        for _ in 0..<2 {
+            core.crash(follower, restartAfter: 0)
+            try cluster.run(for: second)
+        }
+        cluster.write(.write(key: 0, value: 1), at: try #require(follower.process)) { _ in }
+        try cluster.run(for: second)
+        let laterRun = try #require(engine(of: follower)?.ownRun)
+        try #require(core.properties.committed.contains { $0.extensions(at: 0)?.forwarded?.run == laterRun })
+
+        core.crash(follower)
+        core.restore(copy, on: follower)
+        // In a new term, the leader does not notice the entries that the follower has lost.
+        core.crash(try leader(of: cluster), restartAfter: 0)
+        core.start(follower)
+        try cluster.run(for: 10 * second)
+        let run = try #require(engine(of: follower)?.ownRun)
+        #expect(run.member == laterRun.member)
+        #expect(run > laterRun)
     }
 
     @Test("The logs of an idle cluster stay bounded, also after a crash (H5)", .slow)
