@@ -90,11 +90,8 @@ struct SafeguardScenarioTests {
         try await cluster.kill(reverted)
         cluster.core.restore(copy, on: try cluster.find(reverted))
         try await cluster.start(reverted)
-        try withKnownIssue("by its outdated configuration, no quorum can do without the reverted voter") {
-            try cluster.pass(.seconds(5))
-        } matching: {
-            $0.error.map { "\($0)".contains("leader completeness") } == true
-        }
+        try cluster.pass(.seconds(5))
+        #expect(try !cluster.find(reverted).isLeader)
     }
 
     @Test("A reverted voter does not help to elect a second leader of a term (M10, V3)")
