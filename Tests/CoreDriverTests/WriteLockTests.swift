@@ -289,6 +289,21 @@ struct WriteLockTests {
         #expect(reply.space.index == 7, "a huge disk must not look unmeasured")
     }
 
+    @Test("No holder waits for the report of a voter whose state machine hangs (P11)", arguments: [false, true])
+    func hungVoter(isHung: Bool) throws {
+        var leader = try TestEngine.leader(with: [2, 3])
+        var space = VoterSpace()
+        let progress = leader.progress(of: 3)
+        var reply = HeartbeatReply(
+            term: leader.engine.term, stream: progress.stream, round: leader.engine.reads.round, hasMatch: true,
+            accepted: progress.matchIndex, matched: progress.matchIndex)
+        reply.space = SpaceReport(bytes: 1 << 30, index: .zero)
+        reply.fitness.isHung = isHung
+        leader.receive(.heartbeatReply(reply), from: 3)
+        let own = SpaceReport(bytes: 1 << 30, index: leader.engine.log.last.index)
+        #expect(space.tightest(own: own, leader.engine).isStale == !isHung)
+    }
+
     @Test("The old report of a voter that returns allows no larger budget (C21)")
     func outdatedReport() throws {
         var leader = try TestEngine.leader(with: [2, 3])

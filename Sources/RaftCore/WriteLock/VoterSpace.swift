@@ -39,7 +39,13 @@ struct VoterSpace {
                 result.node = node
                 result.bytes = bytes
             }
-            if report.index < engine.termStart || unmeasured > max(report.bytes, bytes) / 2 { result.isStale = true }
+            // A voter measures after it has applied, so one that is hung or needs a snapshot sends no new report soon.
+            let isStuck = engine.progress.contains {
+                $0.member.id == node && ($0.mode == .snapshot || $0.fitness.isHung)
+            }
+            if !isStuck, report.index < engine.termStart || unmeasured > max(report.bytes, bytes) / 2 {
+                result.isStale = true
+            }
         }
         return result
     }
