@@ -229,7 +229,11 @@ package struct AutopilotPolicy: Sendable {
         switch view.membership.kind(of: peer.member.id) {
         // No rule would add a read replica again.
         case .learner: !view.membership.members.contains { $0.member == peer.member && $0.isReadReplica }
-        case .voter: view.membership.voters.count > options.voters.lowerBound
+        // Unless most voters store, the silent one may belong to the only quorum that can, and only lack a link.
+        case .voter:
+            view.membership.voters.count > options.voters.lowerBound
+                && 2 * view.standings.count { $0.stores && view.membership.isVoter($0.node) }
+                    > view.membership.voters.count
         case nil: false
         }
     }

@@ -219,6 +219,15 @@ struct AutopilotPolicyTests {
         #expect(leader.wait(after: 300).hasPrefix("voter 3 does not respond, but its vote is needed"))
     }
 
+    @Test("No voter is removed unless most voters store (M13)")
+    func keepsOtherQuorum() throws {
+        var leader = try Leader(voters: [1, 2, 3], bounds: 2...3)
+        leader.inflict(.disk, on: 1)
+        leader.stop(3)
+        leader.view.standings[2] = Standing(of: 3)
+        #expect(leader.change(after: 300) == nil)
+    }
+
     @Test("No member is removed while no voter serves (M13)")
     func keepsLastState() throws {
         var leader = try Leader(voters: [1, 2, 3, 4], learners: [5])
