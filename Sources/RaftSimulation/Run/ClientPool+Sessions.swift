@@ -161,10 +161,11 @@ extension ClientPool {
     }
 
     /// Handles a refusal, which the session keeps as the outcome of all attempts. None of them has taken effect.
+    /// An idempotency key does not keep it, so a delayed attempt may still be applied (rule C17).
     func attemptWasRefused(_ number: Int) {
         let client = calls[number].client
         guard !calls[number].isSettled, calls[number].session != nil else { return }
-        clients[client].session?.pending?.isUnknown = false
+        if clients[client].session?.usesKeys == false { clients[client].session?.pending?.isUnknown = false }
         giveUpOperation(of: client)
     }
 
