@@ -26,6 +26,9 @@ package enum PhaseException: String, CaseIterable, Sendable {
     case lateChange
     /// The autopilot has counted on a member that had lost its data, before a leader could know of that (rule Q1).
     case hiddenLoss
+    /// Only a minority with diverged or corrupt states has the end of the log, and has compacted the entries that the
+    /// others lack. No correct state can be brought up to date (rules C18, H4).
+    case lostState
 }
 
 /// Phases 2 and 3 of a run, which require progress and test the claims about health (rules H1 to H3).
@@ -352,6 +355,7 @@ final class Phases {
         if core.allowsAnyLoss, !properties.isQuorum(of: membership, properties.isIntact) { return .lostQuorum }
         let areIntact = configurations.allSatisfy { properties.isQuorum(of: $0, properties.isIntact) }
         if core.hasChangedBesideHiddenLoss, !areIntact { return .hiddenLoss }
+        if isStateLost { return .lostState }
         guard core.phase == .liveness else { return nil }
         // The plan keeps a quorum of intact disks, but one of them may hold a diverged state.
         let isCorrect = { (member: Member) in
@@ -375,6 +379,19 @@ final class Phases {
                 && $0.space.available(beside: $0.database.committed.historyBytes) < SimulatedSpace.reserve * 9 / 8
         }
         return isOutgrown ? .outgrownDisk : nil
+    }
+
+    private var isStateLost: Bool {
+        let holders = members.filter { $0.corruption == nil && $0.disk.image.last.index >= properties.lastCommitted }
+        let correct = members.filter { node in
+            node.member.map(properties.isIntact) == true && !hasDiverged(node)
+                && node.disk.database.committed.corruption == nil
+        }
+        let working = holders.filter { $0.disk.database.committed.corruption == nil }
+        guard let base = holders.map(\.disk.image.base.index).min(), !isQuorum(working, of: configurations[0]) else {
+            return false
+        }
+        return !correct.isEmpty && correct.allSatisfy { $0.disk.image.last.index < base }
     }
 
     private var hasCoreQuorum: Bool { configurations.allSatisfy { isQuorum(nodes.filter(\.isInCore), of: $0) } }
