@@ -455,12 +455,13 @@ struct SuccessionTests {
 
     @Test(
         "A leader steps down if it cannot send the snapshot that its quorum needs, and another quorum exists (T3, C18)",
-        arguments: [false, true], [false, true])
-    func snapshotFromCorruptState(isCorrupt: Bool, isThirdReached: Bool) throws {
+        arguments: [(false, false), (true, false), (false, true)], [false, true])
+    func snapshotFromFaultyState(state: (isCorrupt: Bool, isHung: Bool), isThirdReached: Bool) throws {
         var leader = try leader(priority: 10)
         _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
         var view = try #require(leader.engine.leaderView(at: leader.now))
-        view.faults = isCorrupt ? .corruptState : []
+        view.faults = state.isCorrupt ? .corruptState : []
+        view.fitness.isHung = state.isHung
         view.peers[0].isReceivingSnapshot = true
         view.peers[1].responds = false
         view.successors = []
@@ -469,7 +470,7 @@ struct SuccessionTests {
         #expect(policy.decide(view) == nil)
         view.time += .seconds(20)
         let targets = policy.decide(view).map { [$0.target] } ?? []
-        #expect(targets == (isCorrupt && isThirdReached ? [nil] : []))
+        #expect(targets == ((state.isCorrupt || state.isHung) && isThirdReached ? [nil] : []))
     }
 
     @Test("The transfer of a leader that shuts down is not a choice of its successor (T3)")

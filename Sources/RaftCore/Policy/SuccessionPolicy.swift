@@ -200,9 +200,10 @@ struct SuccessionPolicy {
         return reached + [peer.member.id]
     }
 
-    /// Returns what the voters that respond can commit. A voter that needs a snapshot gets none from a wrong state.
+    /// Returns what the voters that respond can commit. A voter that needs a snapshot gets none from a wrong state, and
+    /// perhaps none from a state machine that hangs.
     private func capacityOfQuorum(_ view: LeaderView) -> Capacity {
-        let sendsSnapshots = view.eligibility.hasIntactState
+        let sendsSnapshots = view.eligibility.hasIntactState && !view.fitness.isHung
         return capacity(in: view) { id in
             guard let peer = view.peers.first(where: { $0.member.id == id }) else { return true }
             return peer.responds && (sendsSnapshots || !peer.isReceivingSnapshot)
