@@ -66,7 +66,7 @@ package enum SocketListener {
     /// them while the node restarts.
     private static let backlog: CInt = 4096
     /// The number of waiting steps at which a host's new connections are closed, because accepting does not wait for
-    /// them. It is well below the limit of handshakes, so that a host's later connections do not evict its earlier ones.
+    /// them. It is well below the limit of handshakes, so that a host's new connections do not evict its old ones.
     private static let maximumStepsOfHost = 64
 
     /// Listens on `address`.

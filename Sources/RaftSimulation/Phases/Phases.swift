@@ -162,7 +162,7 @@ final class Phases {
         }
     }
 
-    /// Reads at each member that claims to serve or is ready, and writes wherever the cluster is claimed to be writable.
+    /// Reads at each member that claims to serve or is ready, and writes wherever the cluster is called writable.
     /// A claim is wrong if it is made for longer than the health limit while all its probes fail (rules H1, H6).
     private func testClaims() throws(Violation) {
         let end = world.now + healthLimit

@@ -112,7 +112,7 @@ struct OperatorProcedures {
     /// - Parameter change: Returns the steps to start; nil if the present one goes on.
     private mutating func update(
         _ id: UInt64, _ effects: inout Effects, at now: Duration,
-        _ change: (inout Call) throws(RaftError) -> [ProcedureStep]?
+        with change: (inout Call) throws(RaftError) -> [ProcedureStep]?
     ) {
         guard let position = calls.firstIndex(where: { $0.id == id }) else { return }
         do {

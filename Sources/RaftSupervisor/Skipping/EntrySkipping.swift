@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// What `raftctl skip-entry` is to achieve.
+/// The goal of a call of `raftctl skip-entry`.
 package enum SkipGoal: String, Codable, Sendable {
     case skip
     /// Only collect the promises of the members.
