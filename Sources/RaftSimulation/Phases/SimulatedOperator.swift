@@ -31,6 +31,7 @@ final class SimulatedOperator {
         guard core.world.now >= nextCheckTime else { return }
         nextCheckTime = core.world.now + Self.interval
         for node in core.nodes where node.process?.space.isLowOnSpace == true {
+            core.world.steers(.diskEnlarged)
             node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes)
         }
         guard let leader else { return }
