@@ -513,6 +513,18 @@ struct VerifyTests {
         #expect(comparison.text.contains("shows the repair") == (version == 1))
     }
 
+    @Test("A comparison during a repair does not ask for another choice (H4)")
+    func duringRepair() throws {
+        let ids: [NodeID] = [1, 2]
+        var membership = try Membership(
+            members: ids.map { .init(member: Member(id: $0, incarnation: 1), addresses: []) }, voters: ids)
+        membership.audit.isUndecided = true
+        membership.audit.keep(1, of: membership, at: 5, time: 1)
+        let comparison = StateComparison(
+            index: 7, membership: membership, digests: [1: .value(hash: 1), 2: .value(hash: 2)])
+        #expect(comparison.text.contains("A repair is in progress"))
+    }
+
     @Test("Equal states are found equal while commands arrive (C16)", .slow)
     func load() async throws {
         let trio = try await Trio { _ in StoredList() }

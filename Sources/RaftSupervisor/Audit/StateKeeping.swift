@@ -21,7 +21,10 @@ struct StateKeeping: Procedure {
         }
         if recorded.keeps(node, of: leader.membership) { return [.reply(.done)] }
         if view.reports.contains(where: { $0.status.node == node && $0.status.halt?.cause == .divergence }) {
-            throw RaftError(.changeRejected, "node \(node) has halted for its repair: restart it, and retry")
+            throw RaftError(
+                .changeRejected,
+                "node \(node) has halted for its repair: if the source of that is lost, restart it, and retry. "
+                    + "Otherwise restore the cluster from the file diverged-*.backup of node \(node)")
         }
         guard let report = view.reports.first(where: { $0.status.node == node }), report.status.halt == nil,
             !report.isCorrupt, report.state != .snapshot

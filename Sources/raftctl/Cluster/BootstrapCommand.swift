@@ -75,7 +75,9 @@ struct BootstrapCommand: AsyncParsableCommand {
             let advice = "\(initiator) forms the cluster: set its client address with --endpoint"
             return (try global.client(for: endpoints), advice, isComplete)
         }
-        let advice = "all members must run; the node goes on waiting for them, and its log names those that are missing"
+        let advice =
+            "all listed members must run; the node goes on waiting for them, and its log names those that are "
+            + "missing. With discovery, retry with a longer --timeout"
         return (try global.client(for: [row.address]), advice, isComplete)
     }
 

@@ -128,8 +128,11 @@ extension StateComparison {
     private var advice: String {
         if isVerified { return "all states are equal at entry \(index)\n" }
         guard groups.count > 1 else { return "" }
+        let audit = membership.audit
         let result =
-            if majority == nil {
+            if !audit.isUndecided, audit.verdicts.contains(where: { $0.phase == .repairing }) {
+                "A repair is in progress: see raftctl status, and compare again when it has completed."
+            } else if majority == nil {
                 "No state has a majority of independent voters, so any of them may be the right one, and no repair "
                     + "begins. See raftctl status, and back up each state before you choose one with "
                     + "raftctl verify --keep ID."
