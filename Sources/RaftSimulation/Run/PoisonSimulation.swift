@@ -88,8 +88,7 @@ package final class PoisonSimulation {
         try require(!hasRun, "a member has run the entry after its promise")
         try retry(otherwise: "the skip is not committed", until: { skips.decided == [index] }) {
             for node in core.nodes { core.start(node) }
-            cluster.leader?.process?.supervisor?.call(.skipEntry(index, .skip, acceptsLoss: false))
-            guard try waitForDecision(atMost: Self.second) else { return }
+            guard try skipUntilAppended() else { return }
             strike()
         }
     }
@@ -97,8 +96,8 @@ package final class PoisonSimulation {
     private func loseDecision() throws {
         try poison(core.nodes)
         try call(.prepare)
-        cluster.leader?.process?.supervisor?.call(.skipEntry(index, .skip, acceptsLoss: false))
-        try require(try waitForDecision(atMost: 5 * Self.second), "the leader does not decide")
+        // The call fails if the leader changes.
+        try require(try (0..<90).contains { _ in try skipUntilAppended() }, "the leader does not decide")
         // The entry with the decision is still on its way to them.
         let followers = core.nodes.filter { $0 !== cluster.leader }
         for node in followers { core.crash(node) }
@@ -188,9 +187,10 @@ package final class PoisonSimulation {
         throw violation("the call to \(goal) fails: \(answer.map { "\($0)" } ?? "no answer")")
     }
 
-    /// Returns as soon as the leader has appended the decision, or false after `span` nanoseconds.
-    private func waitForDecision(atMost span: UInt64) throws -> Bool {
-        try cluster.run(for: span) { leader?.driver.engine.membership.audit.skips.decided == [index] }
+    /// Begins `raftctl skip-entry`, and returns as soon as the leader has appended the decision; false after a second.
+    private func skipUntilAppended() throws -> Bool {
+        cluster.leader?.process?.supervisor?.call(.skipEntry(index, .skip, acceptsLoss: false))
+        return try cluster.run(for: Self.second) { leader?.driver.engine.membership.audit.skips.decided == [index] }
     }
 
     /// Starts the nodes that are down, and restarts those in which the command has failed in memory.
