@@ -52,17 +52,21 @@ extension ClusterCore {
     ///
     /// The shortest wait is that for offline voters: five seconds, on a clock that may be a tenth fast.
     /// - Parameter divergences: The number of times that a state was made to diverge. After another, it proves nothing.
-    private func watchProbation(of process: SimulatedProcess, since start: Instant, divergences: Int) {
+    private func watchProbation(
+        of process: SimulatedProcess, since start: Instant, divergences: Int, halted: Set<Int> = []
+    ) {
         world.after(Self.second / 20) { [unowned self] in
             let node = process.node
+            // A halted voter is no reference, and its report outlasts the halt.
+            let halted = halted.union(nodes.filter { $0.process?.driver?.engine.halt != nil }.map(\.index))
             guard !process.isDead, world.now - start < 9 * Self.second / 2, node.disturbedAt < start,
-                properties.divergence.count == divergences, hasReference(besides: node),
+                properties.divergence.count == divergences, hasReference(besides: node, ignoring: halted),
                 let status = process.driver?.status(at: node.clock.time(at: world.now))
             else { return }
             guard status.standing.serves else {
                 let isServed = nodes.contains { HealthClaim(of: $0, at: world.now)?.standing.serves == true }
                 if status.probationFrom != nil, !isServed { world.coverage.add(.heldWithoutReference) }
-                return watchProbation(of: process, since: start, divergences: divergences)
+                return watchProbation(of: process, since: start, divergences: divergences, halted: halted)
             }
             guard properties.divergence.flawed.contains(node.index),
                 !world.steers(.excusedProbation, if: !isComparable(process))
@@ -83,13 +87,13 @@ extension ClusterCore {
 
     /// Returns whether another voter has a correct state of the established release, and can compute its digest once it
     /// runs. The others must be correct too, or the references could disagree.
-    private func hasReference(besides node: SimulatedNode) -> Bool {
+    private func hasReference(besides node: SimulatedNode, ignoring halted: Set<Int> = []) -> Bool {
         let configurations = properties.configurationsInEffect
         guard configurations[0].audit.hasSplitReferences != true,
             properties.divergence.flawed.isSubset(of: [node.index])
         else { return false }
         return nodes.contains { other in
-            other !== node && !other.crashes.hasInheritedState
+            other !== node && !halted.contains(other.index) && !other.crashes.hasInheritedState
                 && other.defect == nil && other.process?.driver?.engine.halt == nil
                 && other.member.map(properties.isIntact) == true
                 && configurations.allSatisfy {
