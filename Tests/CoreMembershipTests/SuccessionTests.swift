@@ -473,6 +473,23 @@ struct SuccessionTests {
         #expect(targets == ((state.isCorrupt || state.isHung) && isThirdReached ? [nil] : []))
     }
 
+    @Test("A leader with a slow disk hands over to followers that lag behind its reads (T3)")
+    func slowDiskBesideLaggards() throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition(Self.slowDisk)
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
+        var view = try #require(leader.engine.leaderView(at: leader.now))
+        func transfers() -> Bool {
+            var policy = SuccessionPolicy(leader.engine.options)
+            _ = policy.decide(view)
+            view.time += .seconds(60)
+            return policy.decide(view) != nil
+        }
+        #expect(transfers())
+        view.successors = []
+        withKnownIssue("only a voter with the whole log is a successor") { #expect(transfers()) }
+    }
+
     @Test("The transfer of a leader that shuts down is not a choice of its successor (T3)")
     func stopping() throws {
         var leader = try leader(priority: 10)
