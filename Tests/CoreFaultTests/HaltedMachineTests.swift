@@ -213,6 +213,18 @@ struct HaltedMachineTests {
         #expect(policy.switchToComplete(&leader.engine) == nil)
     }
 
+    @Test(
+        "A leader with a library raises the version only if it knows that the cluster uses that library (C10, C17)",
+        arguments: [
+            (LibraryUse(used: "New", since: 2), true), (LibraryUse(used: "Old", next: "New", since: 2), false),
+            (nil, false),
+        ])
+    func raisesVersion(use: LibraryUse?, mayRaise: Bool) {
+        var condition = NodeCondition()
+        LibraryPolicy(own: "New", use: use).report(in: &condition)
+        #expect((condition.versionObstacle == nil) == mayRaise)
+    }
+
     @Test("A reply to a heartbeat keeps its request on the wire (C17)", arguments: [true, false])
     func requestOnWire(isCopy: Bool) throws {
         var reply = HeartbeatReply(term: 2, stream: 1, round: 1, hasMatch: true, accepted: 5, matched: 5)

@@ -24,7 +24,12 @@ struct LibraryPolicy {
     func report(in condition: inout NodeCondition) {
         condition.request = nil
         condition.versionObstacle = nil
-        guard let own, let use else { return }
+        guard let own else { return }
+        guard let use else {
+            // A node that has lost its state does not know whether its log has a switch.
+            condition.versionObstacle = "the leader does not know the cluster's library yet: retry"
+            return
+        }
         if use.next == own {
             condition.request = .endSwitch(use.since)
         }
