@@ -28,13 +28,13 @@ public final class File: Sendable {
 
     /// Reads until `buffer` is full or the end of the file is reached, and returns the number of bytes read.
     public func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(StorageError) -> Int {
-        guard offset >= 0 else { throw StorageError(system: EINVAL, "read", descriptor.path) }
+        guard offset >= 0 else { throw negativeOffset("read") }
         return try descriptor.read(into: buffer, at: UInt64(offset))
     }
 
     /// Writes all of `bytes`. After an error, a part of them may be in the file.
     public func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(StorageError) {
-        guard offset >= 0 else { throw StorageError(system: EINVAL, "write", descriptor.path) }
+        guard offset >= 0 else { throw negativeOffset("write") }
         try descriptor.write(bytes, at: UInt64(offset))
     }
 
@@ -45,7 +45,7 @@ public final class File: Sendable {
     /// wait behind that.
     /// - Throws: `StorageError` code `io`. Abandon the file: a later sync may succeed although the bytes are lost.
     public func writeBack(_ range: Range<Int>) throws(StorageError) {
-        guard range.lowerBound >= 0 else { throw StorageError(system: EINVAL, "write", descriptor.path) }
+        guard range.lowerBound >= 0 else { throw negativeOffset("write") }
         guard range.isEmpty || Platform.writeBack(descriptor.number, from: range.lowerBound, count: range.count) == 0
         else { throw StorageError(.io, StorageError(system: errno, "write", descriptor.path).message) }
     }
@@ -64,7 +64,7 @@ public final class File: Sendable {
 
     /// Shortens the file to `size` bytes, and returns the rest of its disk space to the file system.
     public func truncate(to size: Int) throws(StorageError) {
-        guard size >= 0 else { throw StorageError(system: EINVAL, "resize", descriptor.path) }
+        guard size >= 0 else { throw negativeOffset("resize") }
         try descriptor.resize(to: UInt64(size))
     }
 
@@ -95,6 +95,10 @@ public final class File: Sendable {
         guard flock(descriptor.number, LOCK_EX | LOCK_NB) != 0 else { return }
         guard errno == EWOULDBLOCK else { throw StorageError(system: errno, "lock", descriptor.path) }
         throw StorageError(.locked, "\(descriptor.path) is in use by another node or tool; stop it first")
+    }
+
+    private func negativeOffset(_ action: String) -> StorageError {
+        StorageError(.io, "cannot \(action) \(descriptor.path): the offset is negative")
     }
 
     // MARK: Names

@@ -11,4 +11,13 @@ package struct SystemError: FileError, CustomStringConvertible {
     package static func last() -> SystemError { SystemError(code: errno) }
 
     package var description: String { String(cString: strerror(code)) }
+
+    /// The end of a message about a failed call on a file: the remedy if its file system lacks the call, or else empty.
+    ///
+    /// Shared folders, FUSE and network file systems may lack shared `mmap`, locks, or the `fsync` of a directory. They
+    /// differ in the code that says so.
+    package var fileSystemAdvice: String {
+        guard [EINVAL, ENODEV, ENOLCK, ENOSYS, ENOTSUP, EOPNOTSUPP].contains(code) else { return "" }
+        return "; its file system does not support that: choose a local file system"
+    }
 }

@@ -97,8 +97,10 @@ package final class OpenFile: Sendable {
 
 extension StorageError: FileError {
     package init(system code: Int32, _ action: String, _ path: String) {
-        let why = String(cString: strerror(code))
-        let advice = code == EROFS ? "; under systemd, the directory must be in ReadWritePaths= of the unit" : ""
+        let why = SystemError(code: code)
+        let advice =
+            code == EROFS
+            ? "; under systemd, the directory must be in ReadWritePaths= of the unit" : why.fileSystemAdvice
         self.init(
             [ENOSPC, EDQUOT, EFBIG].contains(code) ? .full : .io,
             "cannot \(action) \(path): \(why) (error \(code))\(advice)")

@@ -92,7 +92,7 @@ final class SocketFile: Sendable {
             let error = SystemError.last()
             RaftPlatform.close(descriptor)
             guard error.code == EADDRINUSE else {
-                throw TransportError("cannot listen on address unix:\(path): \(error)")
+                throw TransportError("cannot listen on address unix:\(path): \(error)\(error.fileSystemAdvice)")
             }
             try removeStale(path, address)
         }
@@ -145,7 +145,8 @@ final class SocketFile: Sendable {
                 let error = SystemError.last()
                 RaftPlatform.close(lock)
                 if error.code == EWOULDBLOCK { throw inUse(path) }
-                throw TransportError("address unix:\(path) cannot be locked by \(lockPath): \(error)")
+                throw TransportError(
+                    "address unix:\(path) cannot be locked by \(lockPath): \(error)\(error.fileSystemAdvice)")
             }
             if let held = FileIdentity(descriptor: lock), held == FileIdentity(lockPath) { return lock }
             RaftPlatform.close(lock)

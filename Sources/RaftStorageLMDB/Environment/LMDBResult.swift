@@ -30,7 +30,8 @@ struct LMDBError: Error {
 
     func storageError(_ path: String) -> StorageError {
         let why = String(cString: mdb_strerror(result.rawValue))
-        return StorageError(result.code, "\(path): \(operation) failed: \(why) (error \(result.rawValue))")
+        let advice = SystemError(code: result.rawValue).fileSystemAdvice
+        return StorageError(result.code, "\(path): \(operation) failed: \(why) (error \(result.rawValue))\(advice)")
     }
 }
 

@@ -136,7 +136,7 @@ public final class FlightRecorder: Sendable {
         // A device, a pipe or a symbolic link must not be renamed.
         var status = stat()
         if lstat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG {
-            throw FlightRecorderError("record to \(path), because it is not a regular file", EINVAL)
+            throw FlightRecorderError("record to \(path), because it is not a regular file")
         }
         let existing = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
         if existing >= 0 {

@@ -6,6 +6,10 @@ package struct FlightRecorderError: Error, CustomStringConvertible, Sendable {
 
     /// - Parameter action: What failed, such as `create FILE`.
     init(_ action: String, _ code: CInt) {
-        description = "the flight recorder cannot \(action): \(String(cString: strerror(code)))"
+        let error = SystemError(code: code)
+        self.init("\(action): \(error)\(error.fileSystemAdvice)")
     }
+
+    /// - Parameter failure: What failed, and why.
+    init(_ failure: String) { description = "the flight recorder cannot \(failure)" }
 }

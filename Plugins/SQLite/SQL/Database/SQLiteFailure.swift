@@ -70,7 +70,7 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
                 (.corrupt, Self.adviceOnSchema)
             case SQLITE_CORRUPT, SQLITE_NOTADB:
                 (.corrupt, "; move it away, and the node gets a snapshot from the leader")
-            default: (.io, "")
+            default: (.io, StorageError.fileSystemAdvice(for: systemCode))
             }
         return StorageError(kind, "\(path): \(description)\(cause)\(advice)")
     }
@@ -92,7 +92,14 @@ extension StorageError {
     /// Creates the error for a system call that has just failed.
     init(cannot action: String, _ path: String, code: Int32 = errno) {
         let isFull = Self.meansFull(code) && action != "sync"
-        self.init(isFull ? .full : .io, "cannot \(action) \(path): \(String(cString: strerror(code)))")
+        let reason = String(cString: strerror(code)) + Self.fileSystemAdvice(for: code)
+        self.init(isFull ? .full : .io, "cannot \(action) \(path): \(reason)")
+    }
+
+    /// Returns the remedy if an `errno` says that the file system lacks a call, such as shared `mmap`; otherwise empty.
+    fileprivate static func fileSystemAdvice(for code: Int32) -> String {
+        guard [EINVAL, ENODEV, ENOLCK, ENOSYS, ENOTSUP, EOPNOTSUPP].contains(code) else { return "" }
+        return "; its file system does not support that: choose a local file system"
     }
 
     fileprivate static func meansFull(_ code: Int32) -> Bool { code == ENOSPC || code == EDQUOT || code == EFBIG }
