@@ -74,7 +74,7 @@ struct SocketChannels: ChannelProvider {
             }
             guard case .tcp(let host, let port) = address.kind else { return }
             if let target = try? SocketAddress(ipAddress: host, port: Int(port)) {
-                return connect(to: [target], eventLoop: eventLoop, initializer: initializer, failed: failed)
+                return connect(to: target, eventLoop: eventLoop, initializer: initializer).whenFailure(failed)
             }
             resolver.resolve(host, port: port) { [self] result in
                 // The event loop may have shut down during the look-up.
@@ -121,21 +121,29 @@ struct SocketChannels: ChannelProvider {
             .withConnectedSocket(try target.connect())
     }
 
-    /// Tries one target after the other.
+    /// Tries the addresses of a host name, one after the other.
+    /// - Parameter failure: The errors of the earlier addresses.
     private func connect(
-        to targets: ArraySlice<SocketAddress>, eventLoop: any EventLoop, initializer: @escaping Initializer,
-        failed: @escaping @Sendable (any Error) -> Void
+        to targets: ArraySlice<SocketAddress>, after failure: ConnectFailure = ConnectFailure(),
+        eventLoop: any EventLoop, initializer: @escaping Initializer, failed: @escaping @Sendable (any Error) -> Void
     ) {
-        guard let target = targets.first else { return }
+        guard let target = targets.first else { return failed(failure) }
+        connect(to: target, eventLoop: eventLoop, initializer: initializer).whenFailure { error in
+            var failure = failure
+            failure.add(error, at: target)
+            connect(
+                to: targets.dropFirst(), after: failure, eventLoop: eventLoop, initializer: initializer, failed: failed)
+        }
+    }
+
+    private func connect(
+        to target: SocketAddress, eventLoop: any EventLoop, initializer: @escaping Initializer
+    ) -> EventLoopFuture<any Channel> {
         ClientBootstrap(group: eventLoop).connectTimeout(TimeAmount(options.connectTimeout))
             .channelInitializer { [certificates] channel in
                 TCPOptions.failover.apply(to: channel).flatMapThrowing { try certificates?.secureClient(channel) }
                     .flatMap { _ in initializer(channel) }
             }
             .connect(to: target)
-            .whenFailure { error in
-                if targets.count == 1 { return failed(error) }
-                connect(to: targets.dropFirst(), eventLoop: eventLoop, initializer: initializer, failed: failed)
-            }
     }
 }

@@ -126,6 +126,19 @@ struct ClientRoutingTests {
         for node in [first, second] { await node.stop() }
     }
 
+    @Test("An unroutable address does not hide that another one has refused", .slow, arguments: [true, false])
+    func unroutable(isFirst: Bool) async throws {
+        let port = try await freePort()
+        // TCP has no route to a multicast address, as it has none to one of IPv6 where that is disabled.
+        let endpoints = try ["224.0.0.1", "127.0.0.1"].map { try RaftAddress("tcp:\($0):\(port)") }
+        var options = Self.options
+        options.timeout = .seconds(2)
+        let client = RaftClient(endpoints: isFirst ? endpoints : endpoints.reversed(), options: options)
+        let error = await #expect(throws: RaftError.self) { try await client.query([1]) }
+        #expect(error?.message.contains("127.0.0.1:\(port) cannot be reached: Connection refused") == true)
+        await client.close()
+    }
+
     @Test(
         "A client connects again if its connection through a load balancer leads to a useless node", .slow,
         arguments: [true, false])

@@ -257,8 +257,8 @@ final class ClientOperation {
     private func retry(after error: RaftError, at route: ClientRoute) {
         // A node that renews its certificate closes the connection, and accepts a new one.
         let mayReconnect = error.code == .connectionLost && lastError == nil
-        // The error of a node of the right cluster says more about the call.
-        if error.code != .wrongCluster || lastError == nil { lastError = error }
+        // The error of a routable address, or of a node of the right cluster, says more about the call.
+        if error.code != .wrongCluster && !error.isUnroutable || lastError == nil { lastError = error }
         router.avoid(route)
         // Only this node holds the snapshot, so the caller must begin a new backup.
         if case .backupChunk = request.kind, error.code != .timedOut, !mayReconnect {

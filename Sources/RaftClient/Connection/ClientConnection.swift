@@ -2,7 +2,6 @@ package import NIOCore
 package import RaftCore
 import RaftMembership
 package import RaftNetwork
-import RaftPlatform
 
 /// A connection to one node, with callbacks. `RaftClient` is built on it, and load generators use it directly.
 ///
@@ -44,7 +43,9 @@ package final class ClientConnection {
             channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(bound.value) }
         }
         connecting.assumeIsolated().whenFailure { error in
-            handler.end(RaftError(.unreachable, "\(address) cannot be reached: \(reason(error))"))
+            var failure = RaftError(.unreachable, "\(address) cannot be reached: \(ConnectFailure.reason(error))")
+            failure.isUnroutable = ConnectFailure.isUnroutable(error)
+            handler.end(failure)
         }
     }
 
@@ -59,7 +60,7 @@ package final class ClientConnection {
             handler.channelActive(context: try channel.pipeline.syncOperations.context(handler: handler))
         } catch {
             channel.close(promise: nil)
-            handler.end(RaftError(.unreachable, "\(node) cannot be reached: \(reason(error))"))
+            handler.end(RaftError(.unreachable, "\(node) cannot be reached: \(ConnectFailure.reason(error))"))
         }
     }
 
@@ -104,14 +105,5 @@ package final class ClientConnection {
     package func close() {
         handler.end(
             RaftError(.closed, "the connection to node \(server.node) was closed by this client", outcome: .unknown))
-    }
-
-    /// Returns a description of a NIO error in one line.
-    private static func reason(_ error: any Error) -> String {
-        switch error {
-        case let error as IOError: String(cString: strerror(error.errnoCode))
-        case ChannelError.connectTimeout: "it did not answer in time"
-        default: "\(error)"
-        }
     }
 }

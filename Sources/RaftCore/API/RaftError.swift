@@ -11,6 +11,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
     public var outcome: Outcome
     /// Whether a client has given up at its deadline, because no node answered. Not part of the client protocol.
     package var isUnanswered = false
+    /// Whether a client's host cannot send to the address at all, as without IPv6. Not part of the client protocol.
+    package var isUnroutable = false
     /// One line that says what happened and what to do.
     public var message: String
     /// The leader, if the node that rejected the call knows it.

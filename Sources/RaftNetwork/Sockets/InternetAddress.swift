@@ -36,6 +36,9 @@ package enum InternetAddress {
         }
         guard let target = local(host: host, port: port) else { throw wrong(nameProblem(host: host, port: port)) }
         let descriptor = Platform.makeSocket(family: target.protocol == .inet6 ? AF_INET6 : AF_INET)
+        if descriptor < 0, errno == EAFNOSUPPORT, target.protocol == .inet6 {
+            throw wrong("IPv6 is disabled for this process: enable it, or listen on an IPv4 address")
+        }
         guard descriptor >= 0 else { throw wrong("\(SystemError.last())") }
         var yes: CInt = 1
         // A node that restarts need not wait until the connections of its last run have timed out.

@@ -22,6 +22,8 @@ final class AddressProbe {
     private var handlers: [String: ProbeHandler] = [:]
     /// The last answer of a node, which says more than an error.
     private var answer: Answer?
+    /// The last error, of an unroutable address only if there is no other.
+    private var failure: Answer?
     private var deadline: Scheduled<Void>?
 
     init(_ id: NodeID?, _ hello: Hello, peers: PeerConnections, completion: @escaping Completion) {
@@ -38,10 +40,10 @@ final class AddressProbe {
             error.isUnresponsive = self?.handlers.isEmpty == false
             self?.end(.failure(error))
         }
-        peers.lookUp(address) { [weak self] addresses in self?.ask(addresses) }
+        peers.lookUp(address) { [weak self] addresses in self?.ask(addresses, of: address) }
     }
 
-    private func ask(_ addresses: [String]) {
+    private func ask(_ addresses: [String], of name: String) {
         guard completion != nil else { return }
         waiting = Set(addresses)
         for address in waiting {
@@ -52,7 +54,9 @@ final class AddressProbe {
                     return ProbeHandler(self, address)
                 },
                 failed: { [weak self] error in
-                    self?.answered(address, .failure(error as? TransportError ?? TransportError("\(error)")))
+                    var reason = error as? TransportError ?? TransportError("\(error)")
+                    if address != name { reason.message = "\(ConnectFailure.reason(error)) at \(address)" }
+                    self?.answered(address, .failure(reason), isUnroutable: ConnectFailure.isUnroutable(error))
                 })
         }
     }
@@ -82,11 +86,17 @@ final class AddressProbe {
     }
 
     /// Takes the result of one address. Finishes with the node that is looked for, or after the last address.
-    fileprivate func answered(_ address: String, _ result: Answer) {
+    fileprivate func answered(_ address: String, _ result: Answer, isUnroutable: Bool = false) {
         guard waiting.remove(address) != nil else { return }
         handlers.removeValue(forKey: address)?.close()
-        if case .success = result { answer = result }
-        if id != nil && (try? result.get())?.identity.member.id == id || waiting.isEmpty { end(answer ?? result) }
+        if case .success = result {
+            answer = result
+        } else if !isUnroutable || failure == nil {
+            failure = result
+        }
+        if id != nil && (try? result.get())?.identity.member.id == id || waiting.isEmpty {
+            end(answer ?? failure ?? result)
+        }
     }
 
     func end(_ result: Answer) {
