@@ -41,6 +41,28 @@ struct ScriptTests {
         #expect(try bench.rows("SELECT author FROM book") == [[1], [1], [2]])
     }
 
+    @Test(
+        "A command of the sqlite3 shell is rejected with its line, also in a script that is split into statements",
+        arguments: [
+            (".bail on\n\nCREATE TABLE a (b); SELECT 1;", "line 1: .bail"),
+            ("\u{FEFF}-- upgrade\r\n\r\n  .mode csv", "line 3: .mode"),
+            ("CREATE TABLE a (b);\n/* 2\n3 */;\n.print it's done\nSELECT 1;", "line 4: .print"),
+            ("SELECT '\n.bail on';\n.read next.sql", "line 3: .read"),
+        ])
+    func shellCommand(script: String, place: String) throws {
+        let expected = "\(place) is a command of the sqlite3 shell, and not SQL"
+        let bench = try Self.library()
+        #expect(try bench.reason(script, commits: false).contains(expected))
+        let last = try #require(ReplicatedConnection.statements(in: script).last)
+        #expect(try StatementKind(last) == .other)
+        #expect(try refusal { try bench.rows(SQLStatement(last)) }.contains(expected))
+    }
+
+    @Test("A line of a statement may begin with a dot")
+    func leadingDot() throws {
+        #expect(try Self.library().rows("SELECT author\n.id FROM author WHERE id <\n.5 + 1") == [[1]])
+    }
+
     @Test("Foreign keys stay on in a frame that only changes rows, and wherever the script says so")
     func keysStayOn() throws {
         let bench = try Self.library()

@@ -393,6 +393,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                 repeat {
                     let isFirst = rest == start
                     try beginStatement()
+                    try StatementOutline.checkIsNoShellCommand(rest, in: start)
                     let outline = StatementOutline(rest, isOneStatement: true)
                     if !rules.isQuery, StatementRules.restoresStatistics(outline, hasBegun: call.skipsStatistics) {
                         call.skipsStatistics = true
@@ -430,6 +431,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             call = Call()
             try beginStatement()
             return try sql.withCString { text in
+                try StatementOutline.checkIsNoShellCommand(text, in: text)
                 let outline = StatementOutline(text, isOneStatement: true)
                 let control = ["begin", "commit", "end", "rollback", "savepoint", "release"]
                 if control.contains(where: { outline.begins(with: $0) }) { return SQLDescription() }

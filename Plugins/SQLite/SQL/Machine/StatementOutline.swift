@@ -314,11 +314,40 @@ extension StatementOutline {
             while rest.pointee != 0, statements.count < limit {
                 let outline = StatementOutline(rest, isOneStatement: true)
                 let bytes = UnsafeRawBufferPointer(start: rest, count: outline.length)
+                if shellCommand(at: rest) != nil {
+                    // It is not SQL, so a semicolon does not end it. The padding keeps its line number for the error.
+                    let padding = String(repeating: "\n", count: lineBreaks(from: start, to: rest))
+                    return statements + [padding + String(cString: rest)]
+                }
                 if outline.size > 0 { statements.append(String(decoding: bytes, as: UTF8.self)) }
                 rest += outline.length
             }
             return statements
         }
+    }
+
+    /// Throws if the statement at `text` is a command of the sqlite3 shell, such as `.bail on`.
+    /// - Parameter script: The start of the whole text, from which lines are counted.
+    static func checkIsNoShellCommand(_ text: UnsafePointer<CChar>, in script: UnsafePointer<CChar>) throws(SQLError) {
+        guard let command = shellCommand(at: text) else { return }
+        let line = 1 + lineBreaks(from: script, to: text + command.offset)
+        throw SQLError(
+            .invalid, "line \(line): .\(command.name) is a command of the sqlite3 shell, and not SQL: remove the line")
+    }
+
+    /// Returns the name and the place of the dot command with which a text begins; nil if it begins otherwise.
+    private static func shellCommand(at text: UnsafePointer<CChar>) -> (name: String, offset: Int)? {
+        let start = UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self)
+        var tokens = Tokenizer(next: start)
+        var first = tokens.read()?.0
+        while first == .semicolon { first = tokens.read()?.0 }
+        let offset = tokens.next - start
+        guard first == .dot, let (token, name) = tokens.read(), token == .name else { return nil }
+        return (String(decoding: name.prefix(32), as: UTF8.self), offset)
+    }
+
+    private static func lineBreaks(from start: UnsafePointer<CChar>, to end: UnsafePointer<CChar>) -> Int {
+        UnsafeRawBufferPointer(start: start, count: end - start).count { $0 == UInt8(ascii: "\n") }
     }
 
     /// Returns whether each statement of a text is a `DELETE`, a `DROP`, or a part of their frame.
