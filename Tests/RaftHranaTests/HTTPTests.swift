@@ -114,6 +114,8 @@ struct HTTPTests {
             let requests = get("/health") + get("/health/leader", "connection: close\r\n")
             let statuses = try await Client(of: socket, sending: requests).statuses()
             #expect(statuses == [200, isLeader ? 200 : 503])
+            let defaultCheckOfHAProxy = try await Client(of: socket, sending: "OPTIONS /health/leader HTTP/1.0\r\n\r\n")
+            #expect(try await defaultCheckOfHAProxy.statuses() == [isLeader ? 200 : 503])
         }
     }
 

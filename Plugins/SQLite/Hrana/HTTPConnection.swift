@@ -141,7 +141,9 @@ final class HTTPConnection: ChannelDuplexHandler {
             guard name != nil else {
                 throw HranaError(.notFound, "this gateway serves Hrana 2 and 3 as JSON: use an http:// or https:// URL")
             }
-            guard endpoint == nil ? head.method == .GET || head.method == .HEAD : head.method == .POST else {
+            // HAProxy's health check uses OPTIONS by default. A browser's preflight request has an Origin.
+            let methods: [HTTPMethod] = endpoint == nil ? [.GET, .HEAD, .OPTIONS] : [.POST]
+            guard methods.contains(head.method) else {
                 throw HranaError(.methodNotAllowed, endpoint == nil ? "use GET" : "use POST")
             }
             if head.uri.hasPrefix("/health"), !gateway.isReady() {

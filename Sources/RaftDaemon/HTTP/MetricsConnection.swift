@@ -28,6 +28,8 @@ final class MetricsConnection: ChannelInboundHandler {
     private var context: ChannelHandlerContext?
     /// False for a HEAD request, whose response only says how long the body is.
     private var includesBody = true
+    /// Whether the request is for `/livez` or `/readyz`.
+    private var isProbe = false
     private var deadline: Scheduled<Void>?
 
     init(_ connection: Listener.Connection, of server: MetricsServer) {
@@ -77,7 +79,9 @@ final class MetricsConnection: ChannelInboundHandler {
         guard ["/", "/cluster.json", "/metrics", "/livez", "/readyz"].contains(path) else {
             return askGateways(for: String(path + request.uri.drop { $0 != "?" }))
         }
-        guard request.method == .GET || request.method == .HEAD else {
+        // HAProxy's health check uses OPTIONS by default.
+        isProbe = path == "/livez" || path == "/readyz"
+        guard request.method == .GET || request.method == .HEAD || isProbe && request.method == .OPTIONS else {
             return answer(.methodNotAllowed, "use GET\n")
         }
         if path == "/livez" { return answer(server.source?.liveness() ?? .starting(isPassing: true)) }
@@ -191,7 +195,9 @@ final class MetricsConnection: ChannelInboundHandler {
             "X-Content-Type-Options": "nosniff", "Connection": "close",
         ]
         if let policy { headers.add(name: "Content-Security-Policy", value: policy) }
-        if status == .methodNotAllowed { headers.add(name: "Allow", value: "GET, HEAD") }
+        if status == .methodNotAllowed {
+            headers.add(name: "Allow", value: isProbe ? "GET, HEAD, OPTIONS" : "GET, HEAD")
+        }
         let head = HTTPResponseHead(version: .http1_1, status: status, headers: headers)
         context.write(wrapOutboundOut(.head(head)), promise: nil)
         if includesBody { context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(string: body)))), promise: nil) }

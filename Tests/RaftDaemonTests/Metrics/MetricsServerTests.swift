@@ -75,7 +75,7 @@ struct MetricsServerTests {
         arguments: [
             ("GET /health HTTP/1.1\r\n\r\n", 404), ("POST /other HTTP/1.1\r\n\r\n", 404),
             ("POST /metrics HTTP/1.1\r\nContent-Length: 5\r\n\r\nhello", 405),
-            ("DELETE /metrics HTTP/1.0\r\n\r\n", 405),
+            ("DELETE /metrics HTTP/1.0\r\n\r\n", 405), ("OPTIONS /metrics HTTP/1.0\r\n\r\n", 405),
             ("hello\r\n\r\n", 400), ("GET /metrics HTTP/3.0\r\n\r\n", 505),
             ("GET http://metrics HTTP/1.1\r\n\r\n", 404), ("GET /metrics HTTP/1.1\r\nno field\r\n\r\n", 400),
             (request(ofBytes: 8193), 431),
@@ -120,6 +120,16 @@ struct MetricsServerTests {
     private func fetch(_ path: String, at address: RaftAddress) throws -> String {
         let answer = try #require(try PlainSocket.ask("GET \(path) HTTP/1.1\r\n\r\n", at: address))
         return answer.head.dropFirst(9).prefix(4) + answer.body
+    }
+
+    @Test(
+        "A probe answers HAProxy's default check as it answers GET",
+        arguments: [("/livez", "200 runs\n"), ("/readyz", "503 lags\n"), ("/readyz?voter", "503 no vote\n")])
+    func defaultCheckOfHAProxy(path: String, expected: String) async throws {
+        try await withServer { address in
+            let answer = try #require(try PlainSocket.ask("OPTIONS \(path) HTTP/1.0\r\n\r\n", at: address))
+            #expect(String(answer.head.dropFirst(9).prefix(4)) + answer.body == expected)
+        }
     }
 
     @Test("Probes have their reason in the body, and a node that is starting is live but not ready")
