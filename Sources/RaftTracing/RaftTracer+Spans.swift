@@ -8,6 +8,9 @@ extension RaftTracer {
     /// The backend that gets this tracer's spans, or nil if none are recorded.
     package var spanBackend: (any Tracing.Tracer)? { hasSpans ? core.spans?.tracer : nil }
 
+    /// The exporter of this tracer's spans, if they go to a file.
+    package var spanFile: OTLPFileExporter? { (core.spans?.tracer as? SpanRecorder)?.exporter as? OTLPFileExporter }
+
     /// Starts a span with this tracer's cluster and node.
     ///
     /// - Parameters:

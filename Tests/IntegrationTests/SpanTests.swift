@@ -8,6 +8,36 @@ import Testing
 extension RealProcesses {
     @Suite("The trace of one write through four processes", .slow)
     struct SpanTests {
+        @Test("A reload reopens the file of spans, and keeps the old one if it cannot")
+        func rotation() async throws {
+            let cluster = try ProcessCluster.make(size: 1)
+            let file = cluster.path("spans")
+            cluster.set(["tracing.spans": "file", "tracing.spansFile": file, "tracing.sampleOneIn": "1"])
+            try cluster.startAll()
+            try await cluster.leader()
+            /// Signals until `isReloaded`, because a node ignores SIGHUP while it starts.
+            func reload(until isReloaded: () -> Bool) async throws {
+                try await waitUntil("the node has reloaded") {
+                    try cluster.process(1).signal(SIGHUP)
+                    return isReloaded()
+                }
+            }
+            func expectNewSpans(in path: String) async throws {
+                let before = contents(of: path).utf8.count
+                try await waitUntil("\(path) grows") {
+                    try await cluster.raftctl(["put", "key", "value"]).code == 0
+                        && contents(of: path).utf8.count > before
+                }
+            }
+
+            try #require(rename(file, file + ".1") == 0 && mkdir(file, 0o700) == 0)
+            try await reload { cluster.log(of: 1).contains("the old file of spans stays in use") }
+            try await expectNewSpans(in: file + ".1")
+            try #require(rmdir(file) == 0)
+            try await reload { access(file, F_OK) == 0 }
+            try await expectNewSpans(in: file)
+        }
+
         @Test("raftctl starts the trace, every node records its spans, and raftd spans shows one tree")
         func file() async throws {
             let cluster = try ProcessCluster.make()

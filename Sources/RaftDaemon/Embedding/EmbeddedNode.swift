@@ -72,7 +72,7 @@ public final class EmbeddedNode<Machine: StateMachine>: Sendable {
         try await node.raft.change(changes, ifMembershipIs: expected)
     }
 
-    /// Reads the settings, certificates and credentials again, as SIGHUP makes a daemon do.
+    /// Reads the settings, certificates and credentials again and reopens the file of spans, like a daemon at SIGHUP.
     ///
     /// - Returns: The changed keys that are in effect now, and those that need a restart.
     /// - Throws: An error with a one-line description of what could not be reloaded. The node keeps running with the

@@ -12,7 +12,7 @@ extension DaemonNode {
         package var deferred: [String] = []
         /// The mistake in the configuration, because of which nothing was changed; nil if there is none.
         package var rejection: String?
-        /// Everything that was not reloaded, each with its reason: the settings, certificates, or credentials.
+        /// Everything that was not reloaded, each with its reason: settings, certificates, credentials, or spans.
         var problems: [String] = []
 
         /// The result in one line.
@@ -38,7 +38,7 @@ extension DaemonNode {
 
     /// Reads the configuration again, and applies the settings that can change while the node runs. If there is a
     /// mistake, nothing changes. Also loads the certificates if their files have changed, and the credentials of
-    /// gateways. Must not be called while another call runs.
+    /// gateways, and reopens the file of spans. Must not be called while another call runs.
     @discardableResult
     package func reload(from load: () throws -> NodeSettings) -> Reload {
         reporter.reload()
@@ -74,6 +74,13 @@ extension DaemonNode {
                     .settingsRejected, "the old credentials of gateway \(name) stay in use: \(reason)",
                     fields: [.reason(reason)])
             }
+        }
+        do {
+            try tracer.spanFile?.reopen()
+        } catch {
+            let reason = "\(error)".onOneLine
+            problems.append("file of spans not reopened: \(reason)")
+            tracer.error(.settingsRejected, "the old file of spans stays in use: \(reason)", fields: [.reason(reason)])
         }
         reporter.reloaded(problems.joined(separator: "; "))
         outcome.problems = problems

@@ -3,7 +3,7 @@ import RaftPlatform
 /// An exporter that appends spans to a file in OTLP's JSON format.
 ///
 /// The OpenTelemetry collector can read the file with its `otlpjsonfilereceiver`. Several processes can write to the
-/// same file. To rotate it, copy and truncate it.
+/// same file. To rotate it, copy and truncate it, or rename it and call `reopen`.
 ///
 /// A thread of the exporter writes the spans, so that a slow disk does not block the caller. If the queue, the disk or
 /// the file is full, spans are dropped and counted, and reported with one ``RaftTracing/EventKind/recordsDropped``.
@@ -11,6 +11,7 @@ package final class OTLPFileExporter: SpanExporter {
     /// The maximum number of spans in a line. The collector rejects lines of more than one mebibyte.
     private static let maximumSpansPerLine = 256
 
+    private let file: SpanFile
     private let writer: BoundedWriter<FinishedSpan>
 
     /// Opens the file, and creates it if it does not exist.
@@ -27,6 +28,7 @@ package final class OTLPFileExporter: SpanExporter {
         maximumBytes: Int = 1 << 30
     ) throws(SpanFileError) {
         let file = try SpanFile(path: path, resource: resource, maximumBytes: maximumBytes)
+        self.file = file
         writer = BoundedWriter(
             name: "raft-spans", capacity: capacity, batchSize: Self.maximumSpansPerLine,
             write: { file.append($0) ? 0 : $0.count },
@@ -43,6 +45,9 @@ package final class OTLPFileExporter: SpanExporter {
     package var droppedSpans: Int? { writer.totalDropped }
 
     package func export(_ span: FinishedSpan) { writer.add(span) }
+
+    /// Opens the path again, after a rotation. It blocks on the disk. After an error the old file stays in use.
+    package func reopen() throws(SpanFileError) { try file.reopen() }
 
     /// Waits up to one second until all spans are written.
     package func flush() { writer.flush(within: 1_000_000_000) }

@@ -1,9 +1,17 @@
 import RaftPlatform
 import Synchronization
 
-/// An open file to which spans are appended. Only one thread may write to it.
+/// An open file to which spans are appended. Only one thread may write to it, and any may reopen it.
 final class SpanFile: Sendable {
-    private let file: Descriptor<SystemError>
+    /// One opening of the file. A write retains it, so that `reopen` need not wait for a slow disk.
+    private final class Handle: Sendable {
+        let file: Descriptor<SystemError>
+
+        init(_ file: consuming Descriptor<SystemError>) { self.file = file }
+    }
+
+    private let path: String
+    private let handle: Mutex<Handle>
     private let resource: [TraceField]
     private let maximumBytes: Int
     /// Whether only a part of the last line was written.
@@ -11,9 +19,16 @@ final class SpanFile: Sendable {
 
     /// - Parameter maximumBytes: The maximum size of the file.
     init(path: String, resource: [TraceField], maximumBytes: Int = .max) throws(SpanFileError) {
-        file = try Self.open(path)
+        handle = Mutex(Handle(try Self.open(path)))
+        self.path = path
         self.resource = resource
         self.maximumBytes = maximumBytes
+    }
+
+    /// Opens the path again, and creates the file if it was renamed or removed. After an error the old file stays open.
+    func reopen() throws(SpanFileError) {
+        let reopened = Handle(try Self.open(path))
+        handle.withLock { $0 = reopened }
     }
 
     private static func open(_ path: String) throws(SpanFileError) -> Descriptor<SystemError> {
@@ -32,10 +47,11 @@ final class SpanFile: Sendable {
         // After an incomplete line, start a new one, so that this one can be read.
         let start: [UInt8] = isLineIncomplete.load(ordering: .relaxed) ? [UInt8(ascii: "\n")] : []
         let bytes = start + OTLPText.line(spans, resource: resource)
-        guard let size = try? file.size(), Int(size) <= maximumBytes - bytes.count else { return false }
+        let current = handle.withLock { $0 }
+        guard let size = try? current.file.size(), Int(size) <= maximumBytes - bytes.count else { return false }
         var rest = bytes[...]
         // The rest shows a failure.
-        try? file.append(&rest)
+        try? current.file.append(&rest)
         if rest.count < bytes.count { isLineIncomplete.store(!rest.isEmpty, ordering: .relaxed) }
         return rest.isEmpty
     }
