@@ -44,6 +44,7 @@ extension ModuleContext {
         do {
             return try body()
         } catch let problem as OptionProblem {
+            if problem.isUnreadableFile { throw error(unreadableFile: problem.setting, problem.message) }
             throw error(problem.setting, problem.message)
         }
     }

@@ -27,7 +27,10 @@ struct GivenOption: Sendable {
     ///
     /// It does not quote a variable, in which a common mistake is to put the private key instead of its path.
     func fileProblem(expected: String) -> OptionProblem {
-        problem(variable == nil ? "names \(text), which is not \(expected)" : "is not the path of \(expected)")
+        let message = variable == nil ? "names \(text), which is not \(expected)" : "is not the path of \(expected)"
+        var unreadable = problem(message)
+        unreadable.isUnreadableFile = true
+        return unreadable
     }
 
     /// Returns the entries of a text such as `name=value,other=a%20b`, which is W3C Baggage without metadata.
@@ -73,6 +76,8 @@ struct OptionProblem: Error, CustomStringConvertible {
     /// The environment variable that has the mistake; nil if the setting has it.
     var variable: String?
     var message: String
+    /// Whether the option names a file that cannot be read, which may only be late.
+    var isUnreadableFile = false
 
     var description: String { "tracing.otlp.\(setting): \(message)" }
 }

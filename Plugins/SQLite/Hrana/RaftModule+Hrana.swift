@@ -49,7 +49,12 @@ extension RaftModule {
     #if SQLite
     private static func checkTokens(_ context: ModuleContext) throws {
         guard let path = try? context.text("tokens") else { return }
-        do { _ = try Tokens(readingFrom: path) } catch { throw context.error("tokens", error.description) }
+        do {
+            _ = try Tokens(readingFrom: path)
+        } catch {
+            if error.isUnreadable { throw context.error(unreadableFile: "tokens", error.description) }
+            throw context.error("tokens", error.description)
+        }
         guard context.gatewayUsesTLS || (try? context.text("defaultRole")) != nil else {
             throw context.error(
                 "tokens",

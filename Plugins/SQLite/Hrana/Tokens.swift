@@ -12,6 +12,7 @@ struct Tokens {
     /// The reason why a file cannot be used, as the end of a sentence about its setting.
     struct Problem: Error, CustomStringConvertible {
         let description: String
+        var isUnreadable = false
     }
 
     private static let maximumBytes = 1 << 20
@@ -28,7 +29,7 @@ struct Tokens {
             let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
             bytes.removeSubrange(count...)
         } catch {
-            throw Problem(description: "cannot be read: \(error)")
+            throw Problem(description: "cannot be read: \(error)", isUnreadable: true)
         }
         guard bytes.count <= Self.maximumBytes else { throw Problem(description: "\(path) is larger than 1 MiB") }
         try self.init(String(decoding: bytes, as: UTF8.self), path: path)

@@ -40,7 +40,12 @@ struct RunCommand: DaemonCommand {
         signal(SIGUSR1, SIG_IGN)
         Platform.raiseDescriptorLimit()
         guard isDevelopment else {
-            return try await run(try options.sources.load(registry), in: registry, reloading: options.sources)
+            do {
+                return try await run(try options.sources.load(registry), in: registry, reloading: options.sources)
+            } catch let error as SettingsError where error.isFileUnavailable {
+                // An agent or a mount may yet provide the file, and systemd does not retry after invalid settings.
+                throw DaemonError(.failed, error.description)
+            }
         }
         let setup = try DevelopmentSetup(registry)
         defer { try? setup.removeFiles() }

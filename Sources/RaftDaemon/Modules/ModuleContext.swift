@@ -134,6 +134,14 @@ public struct ModuleContext: Sendable {
     ///   even`.
     public func error(_ setting: String, _ message: String) -> any Error { SettingsProblem(key(setting), message) }
 
+    /// Returns an error for a setting that names a file which cannot be read, such as one with a secret.
+    ///
+    /// The file may be late, so a daemon's `run` exits with a code after which systemd retries. In all other respects
+    /// it is ``error(_:_:)``.
+    public func error(unreadableFile setting: String, _ message: String) -> any Error {
+        SettingsProblem(key(setting), message, isFileUnavailable: true)
+    }
+
     /// Returns the error of a placeholder for a module whose package trait is off. See ``RaftModule/lacking(trait:)``.
     public func error(lackingTrait trait: String) -> any Error {
         let key =

@@ -14,7 +14,8 @@ extension NodeSettings {
             try certificates.require(.member(id, cluster: cluster))
             return certificates
         } catch {
-            throw settings.error(SettingsProblem("tls.certificate", error.message))
+            throw settings.error(
+                SettingsProblem("tls.certificate", error.message, isFileUnavailable: error.isFileUnavailable))
         }
     }
 
@@ -29,7 +30,8 @@ extension NodeSettings {
                 loaded[gateway.name] = try Certificates(
                     files, for: .gateway(node: node), maximumAge: .nanoseconds(tlsMaximumAge), tracer: tracer)
             } catch {
-                throw settings.error(SettingsProblem(gateway.key("tls.certificate"), error.message))
+                let key = gateway.key("tls.certificate")
+                throw settings.error(SettingsProblem(key, error.message, isFileUnavailable: error.isFileUnavailable))
             }
         }
         return loaded

@@ -6,6 +6,8 @@ package struct SettingsError: Error, Hashable, Sendable, CustomStringConvertible
     package var origin: SettingOrigin?
     /// The mistake, and how to correct it.
     package var message: String
+    /// Whether the setting names a file that cannot be read. The setting may be right, and the file late.
+    package var isFileUnavailable = false
 
     package init(key: String? = nil, at origin: SettingOrigin? = nil, _ message: String) {
         self.key = key
@@ -25,10 +27,13 @@ package struct SettingsProblem: Error, Hashable, Sendable {
     package var element: Int?
     /// The mistake, and how to correct it, in one line.
     package var message: String
+    /// Whether the setting names a file that cannot be read.
+    package var isFileUnavailable: Bool
 
-    package init(_ key: String, element: Int? = nil, _ message: String) {
+    package init(_ key: String, element: Int? = nil, _ message: String, isFileUnavailable: Bool = false) {
         self.key = key
         self.element = element
         self.message = message
+        self.isFileUnavailable = isFileUnavailable
     }
 }

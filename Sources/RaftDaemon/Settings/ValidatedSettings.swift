@@ -81,7 +81,9 @@ package struct ValidatedSettings: Sendable {
         if let element = problem.element, let elements = entry?.elements, elements.indices.contains(element) {
             origin = elements[element]
         }
-        return SettingsError(key: problem.key, at: origin == .default ? nil : origin, problem.message)
+        var error = SettingsError(key: problem.key, at: origin == .default ? nil : origin, problem.message)
+        error.isFileUnavailable = problem.isFileUnavailable
+        return error
     }
 
     private func parse<Value>(_ name: String, _ convert: (String) -> Value?) throws(SettingsError) -> Value {

@@ -18,7 +18,11 @@ struct FileContents: Equatable, Sendable {
     }
 
     private static func read(_ path: String, _ kind: String) throws(TransportError) -> [UInt8] {
-        func wrong(_ why: String) -> TransportError { TransportError("\(kind) \(path) cannot be read: \(why)") }
+        func wrong(_ why: String, isUnavailable: Bool = true) -> TransportError {
+            var error = TransportError("\(kind) \(path) cannot be read: \(why)")
+            error.isFileUnavailable = isUnavailable
+            return error
+        }
         let bytes: [UInt8]
         do {
             // Symbolic links are followed: Kubernetes mounts secrets that way.
@@ -26,7 +30,7 @@ struct FileContents: Equatable, Sendable {
         } catch {
             throw wrong("\(error)")
         }
-        guard bytes.count <= largest else { throw wrong("it is larger than \(largest) bytes") }
+        guard bytes.count <= largest else { throw wrong("it is larger than \(largest) bytes", isUnavailable: false) }
         guard !bytes.isEmpty else { throw wrong("it is empty") }
         return bytes
     }
