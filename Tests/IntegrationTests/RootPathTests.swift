@@ -81,6 +81,47 @@ extension RealProcesses {
             try host.expectRejected(await host.cluster.raftctl(["archive", link]), redirect)
         }
 
+        @Test("A node that root starts in the service's directory leaves only files of the service's user")
+        func run() async throws {
+            let host = try await ServiceHost()
+            let cluster = host.cluster
+            cluster.killAll()
+            let home = host.home
+            cluster.set([
+                "node.data": "\(home)/1", "members": "1=unix:\(home)/1.sock", "transport.listen": "unix:\(home)/1.sock",
+                "clients.listen": "unix:\(home)/client.sock", "tracing.recorderFile": "\(home)/recording",
+                "tracing.spans": "file", "tracing.spansFile": "\(home)/spans",
+            ])
+            try cluster.startAll()
+            try await waitUntil("the node accepts a write") {
+                try cluster.requireRunning(1)
+                return try await Ran.program("raftctl", ["--endpoint", "unix:\(home)/client.sock", "put", "a", "b"])
+                    .code == 0
+            }
+            cluster.killAll()
+            #expect(cluster.log(of: 1).contains("running as user"))
+            let files = try FileManager.default.subpathsOfDirectory(atPath: home)
+            #expect(Set(files).isSuperset(of: ["1/OWNER", "1.mark", "1.sock.lock", "recording", "spans"]))
+            #expect(files.filter { host.owner(of: "\(home)/\($0)") != ServiceHost.user } == [])
+        }
+
+        @Test("Root runs a node in a shared directory, but not on another user's data or through that user's link")
+        func runAsRoot() async throws {
+            let host = try await ServiceHost()
+            let cluster = host.cluster
+            cluster.killAll()
+            try host.expectRejected(
+                await host.raftd("run", data: host.link("link", to: host.victim)), "does not follow")
+
+            #expect(chmod(cluster.path("1"), 0o777) == 0)
+            try cluster.startAll()
+            try await cluster.leader()
+            cluster.killAll()
+
+            #expect(chown(cluster.path("1/OWNER"), ServiceHost.user, ServiceHost.user) == 0)
+            try host.expectRejected(await host.raftd("run", data: cluster.path("1")), "other users can")
+        }
+
         @Test("Root does not become a third user to whose directory a link leads")
         func thirdUser() async throws {
             let host = try await ServiceHost()

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import RaftCore
+import RaftFiles
 import RaftPlatform
 import ServiceLifecycle
 import UnixSignals
@@ -41,7 +42,9 @@ struct RunCommand: DaemonCommand {
         Platform.raiseDescriptorLimit()
         guard isDevelopment else {
             do {
-                return try await run(try options.sources.load(registry), in: registry, reloading: options.sources)
+                let configuration = try options.sources.load(registry)
+                try Self.switchToOwner(of: configuration, registry)
+                return try await run(configuration, in: registry, reloading: options.sources)
             } catch let error as SettingsError where error.isFileUnavailable {
                 // An agent or a mount may yet provide the file, and systemd does not retry after invalid settings.
                 throw DaemonError(.failed, error.description)
@@ -91,6 +94,19 @@ struct RunCommand: DaemonCommand {
             // Also for amnesia: the node has prepared its next start, and the cluster accepts it after a restart.
             throw ExitStatus.stoppedItself
         }
+    }
+
+    /// Continues as the owner of the data directory if the process runs as root. The service could not open root's
+    /// files later, so this comes before any is created: the data, the mark, sockets, spans or the flight recorder.
+    private static func switchToOwner(of configuration: NodeSettings, _ registry: ModuleRegistry) throws {
+        let storage = try registry.storage(configuration.storageModule).make(
+            ModuleContext(configuration: configuration))
+        guard let path = storage.directory?.path ?? configuration.dataDirectory,
+            let user = try DirectoryUser.running(in: DataDirectory(path))
+        else { return }
+        try user.switchProcess()
+        // It explains a denied permission, which root would not expect.
+        report("running as user \(user.name), who owns \(path) or its parent", by: registry.daemon)
     }
 
     private static func printBanner(_ text: String?, _ node: DaemonNode) async {

@@ -38,7 +38,7 @@ package struct DirectoryUser: Sendable {
         // `chown USER` leaves root's group, whose rights this user does not have. 65534 is the group without any.
         group = account?.pointee.pw_gid ?? (fileGroup == 0 ? 65534 : fileGroup)
         hasAccount = account != nil
-        path = (try? directory.missingPaths())?.last.map(DataDirectory.parent(of:)) ?? directory.path
+        path = directory.nearestExistingPath
         // Safety does not depend on this check. It explains what would otherwise be a denied permission.
         var status = stat()
         guard stat(path, &status) == 0, status.st_uid != user else { return }
@@ -46,6 +46,25 @@ package struct DirectoryUser: Sendable {
             .io,
             "root does not work in \(path), because user \(name) can redirect that path, and it leads to a directory "
                 + "of another user: check it for links, and then give the directory to \(name), or move it")
+    }
+
+    /// Returns the user as whom root must run a node in `directory`; nil if this process need not change its user.
+    ///
+    /// Unlike `init(of:)`, it leaves root a directory of its own wherever that is, unless another user has run a node
+    /// there. In containers it is usual that root uses `/tmp`, or a volume to which all may write.
+    /// - Throws: `StorageError` code `io`, as `init(of:)` does, or if another user's link leads to root's directory.
+    package static func running(in directory: DataDirectory) throws(StorageError) -> DirectoryUser? {
+        guard PathControl.isUntrusted(directory.path) else { return nil }
+        let path = directory.nearestExistingPath
+        func isOfAnotherUser(_ file: String) -> Bool {
+            var status = stat()
+            return stat(file, &status) == 0 && status.st_uid != 0
+        }
+        if isOfAnotherUser(path) || isOfAnotherUser(directory.path + "/OWNER") {
+            return try DirectoryUser(of: directory)
+        }
+        _ = try StorageFile(named: path, O_RDONLY | O_DIRECTORY)
+        return nil
     }
 
     /// Whether this user may be a stranger who has created the directory first, because anybody could.
@@ -89,4 +108,9 @@ package struct DirectoryUser: Sendable {
     private func switchFailure() -> StorageError {
         StorageError(.io, "cannot become user \(name), who owns \(path): \(SystemError.last()); run this as that user")
     }
+}
+
+extension DataDirectory {
+    /// The path of the directory, or else of its nearest parent that exists.
+    fileprivate var nearestExistingPath: String { (try? missingPaths())?.last.map(Self.parent(of:)) ?? path }
 }

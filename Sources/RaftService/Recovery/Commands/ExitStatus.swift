@@ -37,8 +37,11 @@ package enum ExitStatus {
 package protocol UsageError: Error {}
 
 /// Writes an error to standard error, in one line.
-package func report(_ error: any Error, by program: String) {
-    let line = "\(program): " + "\(error)".onOneLine + "\n"
+package func report(_ error: any Error, by program: String) { report("\(error)", by: program) }
+
+/// Writes a message to standard error, in one line.
+package func report(_ message: String, by program: String) {
+    let line = "\(program): " + message.onOneLine + "\n"
     // Standard error may be closed; then there is no other place for the line.
     _ = line.withCString { write(STDERR_FILENO, $0, line.utf8.count) }
 }
