@@ -126,7 +126,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
         _ machine: Machine, _ startup: NodeStartup, storage: StorageProvider, transport: TransportProvider
     ) async throws -> Raft {
         var startup = startup
-        startup.tracer = startup.tracer.with(.node(startup.node.rawValue)).scoped(to: "core")
+        // Nodes of several clusters can share a process, a tracer and an id.
+        startup.tracer = startup.tracer.with(.cluster(startup.clusterName), .node(startup.node.rawValue))
+            .scoped(to: "core")
         startup.versions = StateMachineRelease(of: machine).versions
         startup.machineType = "\(Machine.self) \(startup.versions.machine)"
         startup.stored = machine.stored
