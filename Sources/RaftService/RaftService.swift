@@ -221,7 +221,7 @@ public final class RaftService<Machine: StateMachine>: Service {
     }
 
     private func publish(to backend: any MetricsFactory, every interval: Duration) async {
-        let exporter = RaftMetricsExporter(dimensions: [("node", "\(raft.host.node)")], factory: backend) { [metrics] in
+        let exporter = RaftMetricsExporter(dimensions: raft.metricDimensions, factory: backend) { [metrics] in
             await metrics.report()
         }
         await exporter.run(every: interval)

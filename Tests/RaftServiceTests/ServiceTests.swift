@@ -98,7 +98,8 @@ struct ServiceTests {
     func metrics() async throws {
         let backend = TestMetrics()
         let node = try await withMetricsFactory(backend) { try await Embedded(1, of: [1], in: directory) }
-        #expect(await eventually { (try? backend.expectGauge("raft_commit_index", [("node", "1")])) != nil })
+        let dimensions = [("cluster", "raft"), ("node", "1")]
+        #expect(await eventually { (try? backend.expectGauge("raft_commit_index", dimensions)) != nil })
         try await node.running.stop()
     }
 }

@@ -1,3 +1,5 @@
+import CoreMetrics
+import MetricsTestKit
 import RaftCore
 import RaftMemory
 import RaftService
@@ -34,6 +36,28 @@ struct SeveralClustersTests {
             let events = sink.events.dropFirst(earlier)
             #expect(!events.isEmpty)
             #expect(events.filter { !$0.fields.contains(.cluster(cluster)) }.map(\.message) == [])
+        }
+    }
+
+    @Test("Each series in swift-metrics has the name of its cluster, and no dimension twice")
+    func series() async throws {
+        let backend = TestMetrics()
+        let proposals = ["a": 1, "b": 2]
+        for (cluster, count) in proposals {
+            let raft = try await start(cluster)
+            try await raft.bootstrap([1: "memory:1"])
+            for _ in 1...count { _ = try await raft.propose(1) }
+            await RaftMetricsExporter(raft, factory: backend).export()
+            await raft.shutdown()
+        }
+        for (cluster, count) in proposals {
+            let counter = try backend.expectCounter(
+                "raft_proposals_accepted_total", [("cluster", cluster), ("node", "1")])
+            #expect(counter.totalValue == Int64(count))
+        }
+        for dimensions in backend.counters.map(\.dimensions) + backend.recorders.map(\.dimensions) {
+            #expect(dimensions.count { $0.0 == "cluster" } == 1, "\(dimensions)")
+            #expect(dimensions.count { $0.0 == "node" } == 1, "\(dimensions)")
         }
     }
 }

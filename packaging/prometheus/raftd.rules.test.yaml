@@ -6,7 +6,7 @@ tests:
     input_series:
       - { series: 'up{job="nodes", instance="a"}', values: 1x20 }
     promql_expr_test:
-      - expr: &firing count by (alertname, job, instance, peer) (ALERTS{alertstate="firing"})
+      - expr: &firing count by (alertname, job, cluster, instance, peer) (ALERTS{alertstate="firing"})
         eval_time: 11m
         exp_samples: [{ labels: '{alertname="RaftNotScraped"}', value: 1 }]
 
@@ -53,6 +53,35 @@ tests:
           - exp_labels: { job: raftd-split, severity: critical }
             exp_annotations:
               summary: raftd-split accepts no writes
+              description: raftctl status says why, and what helps. Delete no data directory.
+
+  - name: a healthy cluster neither hides another one in the same process, nor is compared with it
+    interval: 1m
+    input_series:
+      - { series: 'up{job="raftd", instance="a"}', values: 1x20 }
+      - { series: 'raft_writable{job="raftd", instance="a", cluster="healthy"}', values: 1x20 }
+      - { series: 'raft_members{job="raftd", instance="a", cluster="healthy", kind="voter"}', values: 3x20 }
+      - { series: 'raft_can_lose{job="raftd", instance="a", cluster="healthy"}', values: 1x20 }
+      - { series: 'raft_commit_index{job="raftd", instance="a", cluster="healthy"}', values: 900x20 }
+      - { series: 'raft_writable{job="raftd", instance="a", cluster="down"}', values: 0x20 }
+      - { series: 'raft_writable{job="raftd", instance="a", cluster="reduced"}', values: 1x20 }
+      - { series: 'raft_members{job="raftd", instance="a", cluster="reduced", kind="voter"}', values: 3x20 }
+      - { series: 'raft_can_lose{job="raftd", instance="a", cluster="reduced"}', values: 0x20 }
+      - { series: 'raft_commit_index{job="raftd", instance="a", cluster="reduced"}', values: 7x20 }
+      - { series: 'raft_archived_index{job="raftd", instance="a", cluster="reduced"}', values: 7x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="RaftNotWritable", job="raftd", cluster="down"}', value: 1 }
+          - { labels: '{alertname="RaftToleranceReduced", job="raftd", cluster="reduced"}', value: 1 }
+    alert_rule_test:
+      - alertname: RaftNotWritable
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { job: raftd, cluster: down, severity: critical }
+            exp_annotations:
+              summary: raftd (down) accepts no writes
               description: raftctl status says why, and what helps. Delete no data directory.
 
   - name: a namesake fires once for its cluster, and one that is gone at once does not

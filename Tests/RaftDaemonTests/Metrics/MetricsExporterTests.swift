@@ -76,7 +76,7 @@ struct MetricsExporterTests {
         #expect(try backend.expectCounter("raft_proposals_accepted_total").totalValue == 6)
     }
 
-    @Test("With `Raft` alone all metrics are published, with the node's id, until the task is cancelled")
+    @Test("With `Raft` alone all metrics are published, with its cluster and id, until the task is cancelled")
     func embedded() async throws {
         let backend = TestMetrics()
         let network = MemoryNetwork()
@@ -86,7 +86,7 @@ struct MetricsExporterTests {
         for number in 1...20 { _ = try await raft.propose(number) }
         let exporter = RaftMetricsExporter(raft, factory: backend)
         let task = Task { await exporter.run(every: .seconds(3600)) }
-        let node = [("node", "7")]
+        let node = [("cluster", "raft"), ("node", "7")]
         while backend.counters(label: "raft_proposals_accepted_total").first?.totalValue != 20 { await Task.yield() }
         task.cancel()
         await task.value

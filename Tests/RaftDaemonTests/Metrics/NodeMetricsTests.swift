@@ -62,7 +62,8 @@ struct NodeMetricsTests {
             let node = try await start(directory)
             await withMetricsFactory(backend) {
                 let running = Task { try? await node.run() }
-                while (try? backend.expectGauge("raft_role", [("node", "1"), ("role", "leader")]).lastValue) != 1 {
+                let dimensions = [("cluster", "test"), ("node", "1"), ("role", "leader")]
+                while (try? backend.expectGauge("raft_role", dimensions).lastValue) != 1 {
                     await Task.yield()
                 }
                 running.cancel()

@@ -10,7 +10,7 @@ struct PublishedMetrics {
     }
 
     private let factory: any MetricsFactory
-    private let dimensions: [(String, String)]
+    private let commonDimensions: [(String, String)]
     /// The instruments, by name and label values.
     private var instruments: [[String]: Instrument] = [:]
     /// The instruments that the current report uses.
@@ -18,7 +18,7 @@ struct PublishedMetrics {
 
     init(factory: any MetricsFactory, dimensions: [(String, String)]) {
         self.factory = factory
-        self.dimensions = dimensions
+        commonDimensions = dimensions
     }
 
     mutating func publish(_ report: MetricReport) {
@@ -60,7 +60,7 @@ struct PublishedMetrics {
             handler = known
             last = published
         } else {
-            handler = factory.makeCounter(label: name, dimensions: dimensions + labels)
+            handler = factory.makeCounter(label: name, dimensions: dimensions(with: labels))
         }
         // Concurrent exports may arrive in any order.
         if value > last { handler.increment(by: Int64(clamping: value - last)) }
@@ -76,7 +76,7 @@ struct PublishedMetrics {
             handler = known
             last = published
         } else {
-            handler = factory.makeFloatingPointCounter(label: name, dimensions: dimensions + labels)
+            handler = factory.makeFloatingPointCounter(label: name, dimensions: dimensions(with: labels))
         }
         if value > last { handler.increment(by: metric.inUnit(value - last)) }
         instruments[key] = .sum(handler, max(value, last))
@@ -88,10 +88,16 @@ struct PublishedMetrics {
         if case .gauge(let known)? = instruments[key] {
             handler = known
         } else {
-            handler = factory.makeRecorder(label: name, dimensions: dimensions + labels, aggregate: false)
+            handler = factory.makeRecorder(label: name, dimensions: dimensions(with: labels), aggregate: false)
             instruments[key] = .gauge(handler)
         }
         handler.record(value)
+    }
+
+    /// Returns the dimensions of a series. Prometheus rejects a repeated name, and `raft_info` has its own `cluster`
+    /// and `node`.
+    private func dimensions(with labels: [(String, String)]) -> [(String, String)] {
+        commonDimensions.filter { name, _ in !labels.contains { $0.0 == name } } + labels
     }
 
     private mutating func see(_ name: String, _ labels: [(String, String)]) -> [String] {

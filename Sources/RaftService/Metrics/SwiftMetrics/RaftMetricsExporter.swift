@@ -19,14 +19,14 @@ public final class RaftMetricsExporter: Sendable {
     /// Creates an exporter for a node.
     ///
     /// - Parameters:
-    ///   - dimensions: Labels that are added to all metrics. By default the node's id, which distinguishes several
-    ///     nodes in one process.
+    ///   - dimensions: Labels that are added to all metrics. By default `cluster` and `node`, with the cluster's
+    ///     name and the node's id, which distinguish several nodes in one process.
     ///   - factory: The metrics backend. By default the one that was bootstrapped, or bound to the current task.
     public convenience init<Machine>(
         _ raft: Raft<Machine>, dimensions: [(String, String)]? = nil,
         factory: any MetricsFactory = MetricsSystem.factory
     ) {
-        self.init(dimensions: dimensions ?? [("node", "\(raft.host.node)")], factory: factory) {
+        self.init(dimensions: dimensions ?? raft.metricDimensions, factory: factory) {
             MetricReport(await raft.metrics())
         }
     }
@@ -53,4 +53,9 @@ public final class RaftMetricsExporter: Sendable {
             try? await Task.sleep(for: interval)
         }
     }
+}
+
+extension Raft {
+    /// The dimensions that distinguish this node's series from those of other nodes in the process.
+    var metricDimensions: [(String, String)] { [("cluster", host.clusterName), ("node", "\(host.node)")] }
 }
