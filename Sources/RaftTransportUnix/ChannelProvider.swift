@@ -55,11 +55,29 @@ extension TransportProvider {
     public static func channels(
         _ provider: some ChannelProvider, listeningOn addresses: [String]
     ) -> TransportProvider {
+        channels(listeningOn: addresses) { _ in provider }
+    }
+
+    /// A transport over connections that you create with the help of a ``ChannelContext``.
+    /// - Parameters:
+    ///   - addresses: The addresses on which this node listens.
+    ///   - supportsDiscovery: Whether other nodes can reach this one at an address on which it listens, or which a
+    ///     discovery lists. Otherwise the node rejects discovery and the autopilot.
+    ///   - makeProvider: Called once, when the node starts.
+    public static func channels(
+        listeningOn addresses: [String], supportsDiscovery: Bool = true,
+        makeProvider: @escaping @Sendable (ChannelContext) -> any ChannelProvider
+    ) -> TransportProvider {
         TransportProvider { context in
             let environment = EventLoopEnvironment.make(for: context)
+            let answers = EventLoopQueue(eventLoop: environment.eventLoop, owning: nil)
+            let provider = makeProvider(
+                ChannelContext(eventLoop: environment.eventLoop, queue: answers, tracer: context.tracer))
+            var options = ConnectionOptions()
+            options.supportsDiscovery = supportsDiscovery
             let transport = ChannelTransport(
-                context: context, provider: provider, listeningOn: addresses, options: ConnectionOptions(),
-                environment: environment)
+                context: context, provider: provider, listeningOn: addresses, options: options,
+                environment: environment, answers: answers)
             return (transport, environment)
         }
     }

@@ -29,6 +29,7 @@ package final class ChannelTransport: Transport {
     private let connections: NIOLoopBoundBox<PeerConnections>
     private let listening = Mutex(Listening())
     package let longestReconnectPause: Duration
+    package let supportsDiscovery: Bool
 
     private struct Listening {
         var channels: [any Channel] = []
@@ -45,6 +46,7 @@ package final class ChannelTransport: Transport {
         self.addresses = addresses
         self.environment = environment
         longestReconnectPause = options.longestPause
+        supportsDiscovery = options.supportsDiscovery
         let trace = TransportTrace(tracer: context.tracer)
         let counters = TransportCounters()
         let answers = answers ?? EventLoopQueue(eventLoop: environment.eventLoop, owning: nil)

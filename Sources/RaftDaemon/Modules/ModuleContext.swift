@@ -142,6 +142,26 @@ public struct ModuleContext: Sendable {
         SettingsProblem(key(setting), message, isFileUnavailable: true)
     }
 
+    /// Checks the addresses of a transport, and locates the first error in the settings.
+    /// - Parameters:
+    ///   - checkListening: Throws a one-line error if the node cannot listen on an address of ``listen``.
+    ///   - checkMember: Throws one if no node can connect to an address of `members` or `transport.advertise`.
+    public func checkAddresses(
+        listening checkListening: (String) throws -> Void, ofMembers checkMember: (String) throws -> Void
+    ) throws {
+        func check(_ key: String, _ addresses: [String], with body: (String) throws -> Void) throws {
+            for (position, address) in addresses.enumerated() {
+                do { try body(address) } catch { throw SettingsProblem(key, element: position, "\(error)") }
+            }
+        }
+        try check("members", configuration.members.map(\.address), with: checkMember)
+        try check("transport.advertise", try settings.list("transport.advertise"), with: checkMember)
+        guard !listen.isEmpty else {
+            throw SettingsProblem("transport.listen", "is empty, and members does not contain node \(node): set it")
+        }
+        try check("transport.listen", listen, with: checkListening)
+    }
+
     /// Returns the error of a placeholder for a module whose package trait is off. See ``RaftModule/lacking(trait:)``.
     public func error(lackingTrait trait: String) -> any Error {
         let key =

@@ -142,21 +142,24 @@ public struct RaftModule: Sendable {
     }
 
     /// A transport between members, chosen by `transport.module`.
-    /// - Parameter make: Returns the transport, which must listen on the addresses in ``ModuleContext/listen``. It
-    ///   opens nothing: the command `check` calls it too.
+    /// - Parameters:
+    ///   - supportsDiscovery: Whether the settings may combine it with discovery and the autopilot.
+    ///   - make: Returns the transport, which must listen on the addresses in ``ModuleContext/listen``. It opens no
+    ///     socket: the command `check` calls it too.
     public static func transport(
-        _ name: String, settings: [SettingKey] = [],
+        _ name: String, settings: [SettingKey] = [], supportsDiscovery: Bool = true,
         make: @escaping @Sendable (ModuleContext) throws -> TransportProvider
     ) -> RaftModule {
-        transport(name, settings: settings, check: { _ in }, make: make)
+        transport(name, settings: settings, supportsDiscovery: supportsDiscovery, check: { _ in }, make: make)
     }
 
     static func transport(
-        _ name: String, settings: [SettingKey], check: @escaping @Sendable (ModuleContext) throws -> Void,
+        _ name: String, settings: [SettingKey], supportsDiscovery: Bool = true,
+        check: @escaping @Sendable (ModuleContext) throws -> Void,
         make: @escaping @Sendable (ModuleContext) throws -> TransportProvider
     ) -> RaftModule {
         let module = TransportModule(
-            check: { try check($0.scoped(to: .transport, name)) },
+            supportsDiscovery: supportsDiscovery, check: { try check($0.scoped(to: .transport, name)) },
             make: { try make($0.scoped(to: .transport, name)) })
         return RaftModule(name, settings: settings, body: .transport(module))
     }
@@ -297,6 +300,7 @@ struct SpanExporterModule: Sendable {
 }
 
 struct TransportModule: Sendable {
+    let supportsDiscovery: Bool
     /// Throws `SettingsProblem` for addresses that the transport cannot use. Opens nothing.
     let check: @Sendable (ModuleContext) throws -> Void
     let make: @Sendable (ModuleContext) throws -> TransportProvider

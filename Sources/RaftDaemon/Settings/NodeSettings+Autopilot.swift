@@ -8,6 +8,11 @@ extension NodeSettings {
     /// Checks these settings against each other, and against those that they replace.
     /// - Throws: `SettingsProblem`, or the error of the discovery's module.
     func checkDiscovery(_ registry: ModuleRegistry) throws {
+        if discoveryModule != nil || autopilot != nil, try !registry.transport(transportModule).supportsDiscovery {
+            throw SettingsProblem(
+                "transport.module",
+                "is \(transportModule), which supports neither discovery nor the autopilot: list the nodes in members")
+        }
         if autopilot == nil {
             if let key = ["autopilot.deadAfter", "autopilot.stableAfter"].first(where: settings.isSet) {
                 throw SettingsProblem(key, "has no effect while the autopilot is off: set autopilot.voters")

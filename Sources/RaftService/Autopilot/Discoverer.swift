@@ -45,9 +45,13 @@ package final class Discoverer: Sendable {
                 return RaftError(.configuration, "the advertised address is longer than \(limit) bytes: shorten it")
             }
         }
-        guard raft.host.transport is ChannelTransport else {
+        guard let transport = raft.host.transport as? ChannelTransport else {
             return RaftError(
                 .configuration, "discovery needs a transport with connections: use .unix, .tcp or .channels")
+        }
+        guard transport.supportsDiscovery else {
+            return RaftError(
+                .configuration, "this transport supports neither discovery nor the autopilot: list the members instead")
         }
         return nil
     }

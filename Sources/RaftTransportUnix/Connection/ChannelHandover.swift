@@ -16,7 +16,7 @@ struct ChannelHandover: Sendable {
         if channel.eventLoop !== eventLoop {
             let error = TransportError(
                 "the transport's channel is not on the node's event loop: create it on the event loop that `listen` "
-                    + "and `connect` are given, or bridge it with a socket pair")
+                    + "and `connect` are given, or move it there with `ChannelContext`")
             reportForeignLoop(error)
             result = channel.eventLoop.makeFailedFuture(error)
         } else if eventLoop.inEventLoop {

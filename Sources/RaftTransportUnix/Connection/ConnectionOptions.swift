@@ -23,6 +23,8 @@ package struct ConnectionOptions: Sendable {
     var unfinishedBytes = 64 << 20
     /// The time in which a frame of at most 1 MiB must arrive.
     var frameTimeout = Duration.seconds(30)
+    /// Whether discovery can find the nodes of this transport.
+    var supportsDiscovery = true
 
     package init() {}
 }
