@@ -158,4 +158,17 @@ struct OutputTests {
             #expect(MemberArgument(argument: wrong) == nil)
         }
     }
+
+    @Test(
+        "A member may have the address of a plugin's transport",
+        arguments: ["wss://node-4.example:443/raft/a", "ws://[::1]:80/", "vsock:3:7101"])
+    func ownAddress(address: String) { #expect(MemberArgument(argument: "4=\(address)")?.address == address) }
+
+    @Test(
+        "A mistaken address is not taken for one of a plugin",
+        arguments: [
+            "node4:7101", "10.0.0.4:7101", "[::1]:7101", "tcp://node4:7101", "TCP:node4:7101", "wss:", "tcp:0.0.0.0:1",
+            "ws://0.0.0.0:80/raft", "wss://a/\u{1B}[2J",
+        ])
+    func mistakenAddress(address: String) { #expect(MemberArgument(argument: "4=\(address)") == nil) }
 }

@@ -1,4 +1,5 @@
 package import RaftBackups
+import RaftClient
 import RaftCore
 package import RaftMembership
 
@@ -93,8 +94,7 @@ package final class QuorumRecovery {
     /// - Throws: `DaemonError` if `address` is not valid, or if other nodes cannot connect to it.
     static func check(_ address: String) throws {
         do {
-            _ = try RaftAddress(address)
-            try RaftRecovery.check(address)
+            _ = try MemberAddress.parse(address)
         } catch {
             throw DaemonError(.usage, "\(error)")
         }

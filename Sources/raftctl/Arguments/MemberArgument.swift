@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftClient
 import RaftCore
 import RaftMembership
 
@@ -10,9 +11,9 @@ struct MemberArgument: ExpressibleByArgument {
     init?(argument: String) {
         guard let sign = argument.firstIndex(of: "="), let id = UInt64(argument[..<sign]), id > 0,
             id < maximumWireValue,
-            let address = try? RaftAddress(String(argument[argument.index(after: sign)...])), !address.isWildcard
+            let address = try? MemberAddress.parse(String(argument[argument.index(after: sign)...]))
         else { return nil }
         self.id = NodeID(id)
-        self.address = "\(address)"
+        self.address = address
     }
 }

@@ -1,0 +1,32 @@
+package import RaftCore
+
+/// The check of an address that an operator gives a member, in a program that does not know the cluster's transport.
+package enum MemberAddress {
+    /// Returns the address as a cluster's configuration records it.
+    ///
+    /// The addresses of a plugin's transport begin with a scheme of their own, such as `wss:`, and stay as they are.
+    /// - Throws: `TransportError` if no transport could connect there.
+    package static func parse(_ text: String) throws(TransportError) -> String {
+        try RaftAddress.checkCharacters(of: text)
+        let builtIn = hasOwnScheme(text) ? nil : try RaftAddress(text)
+        guard (builtIn ?? socket(ofURL: text))?.isWildcard != true else {
+            throw TransportError(
+                "\(text) is a wildcard address, and no program can connect to it: use the host's own address or name")
+        }
+        return builtIn?.description ?? text
+    }
+
+    /// Returns whether the text begins with the scheme of a plugin. `HOST:PORT` does not: it only lacks its `tcp:`.
+    private static func hasOwnScheme(_ text: String) -> Bool {
+        let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts.count == 2, !["unix", "tcp", "memory"].contains(parts[0].lowercased()) else { return false }
+        let isScheme = parts[0].allSatisfy { $0.isLetter || $0.isNumber || "+-".contains($0) }
+        return isScheme && parts[0].first?.isLetter == true && !parts[1].allSatisfy(\.isNumber)
+    }
+
+    /// Returns the host and the port of `SCHEME://HOST:PORT/PATH`; nil for other text.
+    private static func socket(ofURL text: String) -> RaftAddress? {
+        let parts = text.split(separator: "/")
+        return parts.count > 1 ? try? RaftAddress("tcp:\(parts[1])") : nil
+    }
+}
