@@ -151,7 +151,7 @@ fuzz-decoders: deps ## More tests: fuzz the decoders by coverage, each for SECON
 generate: deps ## Every day: write the tables and files that are made from code
 	@$(SWIFT) build --build-tests $(TEST)
 	@GENERATE=1 SWIFT_RAFT_SLOW=1 scripts/run-tests.sh .build-test/debug \
-		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|Hrana|OTLP)SettingsTests|BackupFileTests'
+		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|Hrana|OTLP|WebSocket)SettingsTests|BackupFileTests'
 
 sim: SEEDS ?= 1000
 sim: raft-check ## More tests: simulate SEEDS fresh seeds of each workload, from FROM on

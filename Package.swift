@@ -15,6 +15,7 @@ let core: [Target.Dependency] = ["RaftCore", "RaftMembership", "RaftTracing"]
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioHTTP1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
+let nioWebSocket = Target.Dependency.product(name: "NIOWebSocket", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
 let tls: [Target.Dependency] = [
     .product(name: "NIOEmbedded", package: "swift-nio", condition: .when(traits: ["TLS"])),
@@ -98,7 +99,7 @@ let sources: [Target] = [
         "RaftdModules",
         [
             "RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQLite", "RaftHrana", "RaftStorageSQLite",
-            "RaftTracingOTLP",
+            "RaftTracingOTLP", "RaftTransportWebSocket",
         ],
         in: "Sources/RaftdModules"),
     program("raftd", ["RaftdModules"]),
@@ -146,6 +147,10 @@ let sources: [Target] = [
         ["RaftMembership", "RaftTracing", "RaftDaemon", nioCore, nioPosix, nioHTTP1, deque, tracing] + tls,
         in: "Plugins/OTLP"),
     plugin("RaftStorageSQLite", core + ["RaftCoding", "RaftFiles", sqlite], in: "Plugins/StorageSQLite"),
+    plugin(
+        "RaftTransportWebSocket",
+        ["RaftCore", "RaftFiles", "RaftTracing", "RaftTransportUnix", nioCore, nioPosix, nioHTTP1, nioWebSocket] + tls,
+        in: "Plugins/WebSocket"),
 ]
 
 // MARK: What only developers build
@@ -192,7 +197,10 @@ let development: [Target] = [
     example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/MigratingService"),
     example(
         "HTTPService",
-        ["RaftCore", "RaftService", nioCore, nioPosix, nioHTTP1, arguments, lifecycle, logging],
+        [
+            "RaftCore", "RaftService", "RaftTransportWebSocket", nioCore, nioPosix, nioHTTP1, nioWebSocket, arguments,
+            lifecycle, logging,
+        ],
         in: "Tests/HTTPService"),
     tests("RaftMembershipTests", ["RaftMembership"]),
     tests("RaftCodingTests", collections + ["RaftCoding", "RaftCore", "TestHelpers"]),
@@ -240,6 +248,7 @@ let development: [Target] = [
     tests("RaftHranaTests", ["RaftHrana", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftGRDBTests", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftTracingOTLPTests", ["RaftTracingOTLP", "TestHelpers"]),
+    tests("RaftTransportWebSocketTests", ["RaftdModules", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftBenchTests", ["raft-bench", "TestHelpers"]),
     .testTarget(
         name: "FileStorageTests", dependencies: ["FileStorage", "RaftSimulation", "RaftCrashRecorder", "TestHelpers"],
@@ -248,7 +257,7 @@ let development: [Target] = [
         name: "GuideTests",
         dependencies: [
             "HTTPService", "FileStorage", "StockDaemon", "RaftKeyValue", "RaftSimulation", "RaftCrashRecorder",
-            "TestHelpers", .product(name: "NIOWebSocket", package: "swift-nio"),
+            "TestHelpers",
         ], packageAccess: false),
     tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
     tests(
@@ -309,7 +318,7 @@ let package = Package(
 
         // Clients, servers and daemons. A client needs `RaftBackups` to write a backup file.
         .library(name: "RaftClient", targets: ["RaftClient", "RaftBackups"]),
-        .library(name: "RaftService", targets: ["RaftService", "RaftBackups"]),
+        .library(name: "RaftService", targets: ["RaftService", "RaftBackups", "RaftTransportWebSocket"]),
         .library(name: "RaftDaemon", targets: ["RaftDaemon"]),
         .library(name: "RaftdModules", targets: ["RaftdModules"]),
 

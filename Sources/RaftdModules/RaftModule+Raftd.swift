@@ -18,7 +18,7 @@ extension RaftModule {
     /// ```
     ///
     /// Such a daemon runs with the settings and the data of `raftd`, if it is built with the same package traits.
-    public static var raftd: [RaftModule] { [.keyValue, .sql, .etcd, .hrana, .sqliteStorage, .otlp] }
+    public static var raftd: [RaftModule] { [.keyValue, .sql, .etcd, .hrana, .sqliteStorage, .webSocket, .otlp] }
 
     /// The state machine `keyvalue`: the key-value store, on disk unless the storage is `memory`.
     public static var keyValue: RaftModule {

@@ -16,6 +16,13 @@ public final class TemporaryDirectory: Sendable {
     /// The names of the files in it, sorted.
     public var contents: [String] { ((try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []).sorted() }
 
+    /// Creates or atomically replaces a file in it, and returns the file's path.
+    @discardableResult
+    public func write(_ text: String, to name: String) throws -> String {
+        try Data(text.utf8).write(to: URL(filePath: "\(path)/\(name)"), options: .atomic)
+        return "\(path)/\(name)"
+    }
+
     /// Returns the address of a Unix domain socket in it.
     public func socket(_ name: String = "node") -> String { "unix:\(path)/\(name).sock" }
 }

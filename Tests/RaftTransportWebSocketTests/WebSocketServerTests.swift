@@ -1,0 +1,141 @@
+import NIOCore
+import RaftCore
+import RaftTesting
+import RaftTracing
+import TestHelpers
+import Testing
+
+@testable import RaftTransportWebSocket
+
+@Suite("The port of the transport websocket", .timeLimit(.minutes(3)))
+struct WebSocketServerTests {
+    @Test("The transport passes the conformance suite", .slow)
+    func conforms() async throws {
+        let directory = try TemporaryDirectory()
+        var options = WebSocketTransport.Options(secretsFile: try directory.write(oldSecret, to: "secrets"))
+        options.allowInsecureTCP = true
+        try await TransportConformance { [options] endpoint in
+            let transport = try WebSocketTransport(options, tracer: .silent)
+            let provider = TransportProvider.webSocket(transport, listeningOn: ["ws://127.0.0.1:\(endpoint.port)/raft"])
+            return TransportSite(provider, at: "ws://localhost:\(endpoint.port)/raft")
+        }.check().requireConformance()
+        withExtendedLifetime(directory) {}
+    }
+
+    @Test("Both secrets of the file are accepted, with the response of RFC 6455", arguments: [oldSecret, newSecret])
+    func upgrade(secret: String) async throws {
+        let host = try await TestHost(secrets: [oldSecret, newSecret])
+        try await host.withNode { _ in
+            let client = try await host.request(authorization: "bearer \(secret)")
+            #expect(client.status == 101)
+            #expect(client.text.contains("Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"))
+        }
+    }
+
+    @Test(
+        "A request without the secret is rejected on every path, and logged without its text (N3)",
+        arguments: [
+            nil, "Bearer \(newSecret)", "Bearer \(oldSecret)o", "Bearer \(oldSecret.dropLast())", "Bearer ",
+            "Basic \(oldSecret)", oldSecret,
+        ], ["/raft", "/\(oldSecret)"])
+    func stranger(authorization: String?, path: String) async throws {
+        let host = try await TestHost()
+        try await host.withNode { _ in
+            let client = try await host.request(path, authorization: authorization)
+            #expect(client.status == 401)
+            try await client.waitUntilClosed()
+            #expect(await host.logs("a connection from 127.0.0.1 was rejected"))
+            #expect(!host.log.contains("oooooooo"))
+            #expect(!host.log.contains("nnnnnnnn"))
+        }
+    }
+
+    @Test("A member learns that its path is unknown, or that a proxy has dropped the upgrade")
+    func mistakes() async throws {
+        let host = try await TestHost()
+        try await host.withNode { _ async throws in
+            #expect(try await host.request("/other").status == 404)
+            #expect(await host.logs("no node listens on the path /other"))
+            #expect(try await host.request(upgrades: false).status == 400)
+            #expect(await host.logs("the proxy must pass on the headers"))
+        }
+    }
+
+    @Test(
+        "Bytes that are no request, or too long a request, close the connection",
+        arguments: [false, true])
+    func invalidRequest(isLong: Bool) async throws {
+        let host = try await TestHost()
+        try await host.withNode { _ in
+            let client = try await RawClient(to: host.port)
+            let long = "GET / HTTP/1.1\r\nA: " + String(repeating: "a", count: 17_000) + "\r\n\r\n"
+            client.send(isLong ? Array(long.utf8) : [0x16, 3, 1])
+            try await client.waitUntilClosed()
+            #expect(await host.logs("no valid HTTP request"))
+        }
+    }
+
+    @Test(
+        "A malformed frame closes the connection, and is logged",
+        arguments: [
+            ([0x82, 0x00], "it is not masked"),
+            ([0x81, 0x80, 0, 0, 0, 0], "it is not binary"),
+            ([0xC2, 0x80, 0, 0, 0, 0], "it uses an extension"),
+            ([0x80, 0x80, 0, 0, 0, 0], "it continues no message"),
+            ([0x02, 0x80, 0, 0, 0, 0, 0x82, 0x80, 0, 0, 0, 0], "it interrupts a message"),
+            ([0x09, 0x80, 0, 0, 0, 0], "it is an invalid control frame"),
+            ([0x82, 0xFF, 0, 0, 0, 1, 0, 0, 0, 0], "it is larger than 1 MiB"),
+        ] as [([UInt8], String)])
+    func malformedFrame(bytes: [UInt8], reason: String) async throws {
+        let host = try await TestHost()
+        try await host.withNode { _ in
+            let client = try await host.request()
+            client.send(bytes)
+            try await client.waitUntilClosed()
+            #expect(await host.logs("a WebSocket frame is malformed: \(reason)"))
+        }
+    }
+
+    @Test("A ping gets a pong with its payload")
+    func ping() async throws {
+        let host = try await TestHost()
+        try await host.withNode { _ in
+            let client = try await host.request()
+            client.send([0x89, 0x81, 1, 0, 0, 0, 6])
+            #expect(await eventually { client.bytes.contains([0x8A, 1, 7]) })
+        }
+    }
+
+    @Test("Silent strangers evict each other, and keep no member out (P6)")
+    func silentStrangers() async throws {
+        let host = try await TestHost()
+        try await host.withNode { _ in
+            var strangers: [RawClient] = []
+            for _ in 0...UpgradeServer.maximumPending { strangers.append(try await RawClient(to: host.port)) }
+            try await strangers[0].waitUntilClosed()
+            #expect(await host.logs("newer connections need its slot"))
+            #expect(try await host.request().status == 101)
+        }
+    }
+
+    @Test("The log of rejections has a quota")
+    func quota() async throws {
+        let host = try await TestHost()
+        for _ in 0..<100 { #expect(host.transport.authenticate(path: "/raft", authorization: "Bearer x") == nil) }
+        #expect(host.log.split(separator: "\n").count { $0.contains("its secret is wrong") } == 3)
+    }
+
+    @Test("A port stays open until its last node stops, and a path has one node")
+    func sharedPort() async throws {
+        let host = try await TestHost()
+        try await host.withNode(on: host.address("/a")) { _ async throws in
+            try await host.withNode(on: host.address("/b")) { _ async throws in
+                #expect(try await host.request("/b").status == 101)
+                await #expect(throws: TransportError.self) { try await host.start(on: host.address("/b")) }
+            }
+            #expect(try await host.request("/b").status == 404)
+            #expect(try await host.request("/a").status == 101)
+        }
+        await #expect(throws: (any Error).self) { try await RawClient(to: host.port) }
+    }
+}
