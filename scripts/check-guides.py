@@ -12,8 +12,8 @@ import re
 import sys
 from pathlib import Path
 
-# Package.swift denies package access to the first three. scripts/check-templates.sh builds the templates.
-PUBLIC = ["Examples", "Tests/GuideTests", "Tests/FileStorageTests", "Sources/RaftDaemon/Templates"]
+# Package.swift denies package access to the first four. scripts/check-templates.sh builds the templates.
+PUBLIC = ["Examples", "Tests/GuideTests", "Tests/FileStorageTests", "Tests/HTTPService", "Sources/RaftDaemon/Templates"]
 # Pages for contributors, and the folder of their code; None if they show only the names of tests.
 INTERNAL = {"Scenarios.md": "Tests/RaftSimulationTests", "Rules.md": None}
 RULES = Path("Sources/RaftCore/Documentation.docc/Rules.md")

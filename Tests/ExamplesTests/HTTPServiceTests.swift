@@ -2,6 +2,8 @@ import Logging
 import NIOHTTP1
 import RaftCore
 import RaftTesting
+import RaftTracing
+import RaftTransportWebSocket
 import ServiceLifecycle
 import Synchronization
 import TestHelpers
@@ -28,6 +30,32 @@ struct HTTPServiceTests {
                 }
             })
         try await suite.check().requireConformance()
+    }
+
+    @Test("Members that share its port pass the conformance suite of transports", .slow)
+    func sharedPort() async throws {
+        let directory = try TemporaryDirectory()
+        var options = WebSocketTransport.Options(
+            secretsFile: try directory.write(String(repeating: "s", count: 32), to: "secrets"))
+        options.allowInsecureTCP = true
+        let services = Mutex<[Int: (transport: WebSocketTransport, server: Task<Void, any Error>)]>([:])
+        let report = await TransportConformance { [options] endpoint in
+            let port = Int(endpoint.port)
+            let transport = try services.withLock { services in
+                if let service = services[port] { return service.transport }
+                let transport = try WebSocketTransport(options, tracer: .silent)
+                let server = HTTPServer(port: port, members: transport) { _ in Response(status: .ok, text: "") }
+                services[port] = (transport, Task { try await server.run() })
+                return transport
+            }
+            return TransportSite(.webSocket(transport, listeningOn: ["/raft"]), at: "ws://127.0.0.1:\(port)/raft")
+        }.check()
+        for service in services.withLock({ $0.values }) {
+            service.server.cancel()
+            _ = await service.server.result
+        }
+        try report.requireConformance()
+        withExtendedLifetime(directory) {}
     }
 
     @Test("Its server serves no more connections at a time than it may")

@@ -9,16 +9,18 @@ extension RealProcesses {
     struct HTTPServiceTests {
         @Test(
             "Each process answers every request, and each command is applied once while the leader is killed (W6, W7)",
-            .slow)
-        func killedLeader() async throws {
+            .slow, arguments: [false, true])
+        func killedLeader(sharesPort: Bool) async throws {
             let directory = try TemporaryDirectory()
             let ports = try await [freePort(), freePort(), freePort()]
+            let secrets = try directory.write(String(repeating: "s", count: 32), to: "secrets")
+            let webSockets = ["--secrets", secrets, "--members"] + ports.map { "ws://127.0.0.1:\($0)/raft/counter" }
             func start(_ node: Int) throws -> ChildProcess {
                 try ChildProcess(
                     [
                         "env", "-C", directory.path, programPath("HTTPService"), "\(node)", "--port",
                         "\(ports[node - 1])",
-                    ],
+                    ] + (sharesPort ? webSockets : []),
                     errors: "\(directory.path)/\(node).log")
             }
             func answer(of node: Int, to path: String = "/counter") async throws -> String {
