@@ -45,6 +45,12 @@ def test_otlp(run, need, programs, part):
     run(FOLDER / "check-otlp.py", part, BINARIES=programs)
 
 
+@each(table("check-websocket.py"), quiet="strangers")
+def test_websocket(run, need, programs, part):
+    need(nginx="nginx-light", openssl="openssl")
+    run(FOLDER / "check-websocket.py", part, BINARIES=programs)
+
+
 @each(cases("etcd/check.sh"),
       root="patroni move-kubernetes move-patroni sick amplify large",
       download="etcd etcdctl snapshots access import-time patroni kubernetes move-kubernetes move-patroni storage sick",
