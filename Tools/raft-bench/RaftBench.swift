@@ -21,7 +21,7 @@ struct RaftBench: AsyncParsableCommand {
     var nodes = 3
     @Option(help: "The storage: memory, lmdb or sqlite. Default: memory, or lmdb with --scenario.")
     var storage: StorageKind?
-    @Option(help: "The transport between the nodes: memory (only with --level inprocess), unix or tcp.")
+    @Option(help: "The transport between the nodes: unix, tcp, memory (--level inprocess) or websocket (processes).")
     var transport: TransportKind?
     @Option(
         help: """

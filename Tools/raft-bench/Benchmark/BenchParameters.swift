@@ -5,7 +5,7 @@ enum Level: String, CaseIterable, ExpressibleByArgument, Sendable { case inproce
 /// The storage of the nodes.
 enum StorageKind: String, CaseIterable, ExpressibleByArgument, Sendable { case memory, lmdb, sqlite }
 /// The transport between the nodes.
-enum TransportKind: String, CaseIterable, ExpressibleByArgument, Sendable { case memory, unix, tcp }
+enum TransportKind: String, CaseIterable, ExpressibleByArgument, Sendable { case memory, unix, tcp, websocket }
 /// The benchmarks of a table.
 enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case standard, durable, large, growth, keyvalue, sql, modules
@@ -68,6 +68,7 @@ struct BenchParameters: Hashable, Sendable {
         try require(
             level == .inprocess || transport != .memory,
             "--transport memory needs --level inprocess: use unix or tcp instead")
+        try require(level == .processes || transport != .websocket, "--transport websocket needs --level processes")
         try require(certificates == nil || transport == .tcp, "--certificates needs --transport tcp")
         if let operations {
             try require(level == .inprocess, "--operations needs --level inprocess")

@@ -57,6 +57,7 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
                 case .memory: "memory:\(number)"
                 case .unix: "unix:\(directory.path)/\(number).sock"
                 case .tcp: "tcp:127.0.0.1:\(try LoopbackPort.free())"
+                case .websocket: preconditionFailure("BenchParameters.validate rejects it")
                 }
         }
         var options = UnixTransportOptions()

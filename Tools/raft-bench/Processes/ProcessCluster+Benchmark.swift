@@ -15,6 +15,7 @@ extension ProcessCluster {
         cluster.set(["cluster": "bench", "storage.module": parameters.storage.rawValue])
         cluster.set(settings)
         if parameters.transport == .tcp { try cluster.useTCP(certificates: parameters.certificates) }
+        if parameters.transport == .websocket { try cluster.useWebSockets() }
         cluster.set(parameters.tracing.settings)
         defer { cluster.killAll() }
         try cluster.startAll()
@@ -43,6 +44,18 @@ extension ProcessCluster {
         kill(id)
         _ = try await client().change([.remove(NodeID(UInt64(id)))])
         try FileManager.default.removeItem(atPath: path("\(id)"))
+    }
+
+    /// Connects the members by WebSocket, without a proxy and in clear text.
+    private func useWebSockets() throws {
+        let addresses = try ids.map { _ in "ws://127.0.0.1:\(try LoopbackPort.free())/bench" }
+        try UUID().uuidString.write(toFile: path("secrets"), atomically: false, encoding: .utf8)
+        set([
+            "members": zip(ids, addresses).map { "\($0)=\($1)" }.joined(separator: ","),
+            "transport.module": "websocket", "transport.websocket.secretsFile": path("secrets"),
+            "transport.websocket.allowInsecureTCP": "true",
+        ])
+        for (id, address) in zip(ids, addresses) { set(["transport.listen": address], of: [id]) }
     }
 
     /// Connects the members over TCP.

@@ -69,6 +69,7 @@ struct BenchTable: Sendable {
             $0.transport = .tcp
             $0.certificates = certificates
         }
+        add(clients: [1, 64]) { $0.transport = .websocket }
         for load in loads { try load.validate() }
         printer.showHead(["storage", "transport", "clients", "writes/s", "p50 µs", "p99 µs", "CPU µs", "errors"])
         for load in loads {
