@@ -20,7 +20,8 @@ struct ClientTLS: Sendable {
         if let authorities {
             guard let certificates = try? NIOSSLCertificate.fromPEMFile(authorities), !certificates.isEmpty else {
                 throw .init(
-                    option: "authorities", message: "\(authorities) is not a readable PEM file with certificates")
+                    option: "authorities", message: "\(authorities) is not a readable PEM file with certificates",
+                    isUnreadable: true)
             }
             configuration.trustRoots = .certificates(certificates)
         }

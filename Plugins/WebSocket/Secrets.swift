@@ -121,7 +121,7 @@ final class SecretsFile: Sendable {
             let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
             bytes.removeSubrange(count...)
         } catch {
-            throw problem("\(path) cannot be read: \(error)")
+            throw .init(option: "secretsFile", message: "\(path) cannot be read: \(error)", isUnreadable: true)
         }
         let lines = bytes.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }
         guard bytes.count <= maximumBytes, (1...2).contains(lines.count) else {

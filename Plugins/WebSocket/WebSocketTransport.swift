@@ -30,6 +30,8 @@ public final class WebSocketTransport: Sendable {
         public let option: String
         /// One line that says what is wrong, and what to do. It quotes no secret.
         public let message: String
+        /// Whether the file cannot be read. It may only be late, so a retry can succeed.
+        public internal(set) var isUnreadable = false
 
         public var description: String { "\(option): \(message)" }
     }

@@ -24,6 +24,7 @@ extension RaftModule {
             do {
                 transport = try WebSocketTransport(options, tracer: context.tracer)
             } catch let error as WebSocketTransport.OptionError {
+                if error.isUnreadable { throw context.error(unreadableFile: error.option, error.message) }
                 throw context.error(error.option, error.message)
             }
             try context.checkAddresses(

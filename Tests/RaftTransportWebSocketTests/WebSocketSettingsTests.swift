@@ -11,6 +11,11 @@ import Testing
 struct WebSocketSettingsTests {
     /// Returns the line with which a node rejects these values of `--set`; nil if it accepts them.
     private func problem(_ changes: [String], members: String = "['1=ws://node-1:80/raft']") throws -> String? {
+        try rejection(changes, members: members)?.description
+    }
+
+    private func rejection(_ changes: [String], members: String = "['1=ws://node-1:80/raft']") throws -> SettingsError?
+    {
         let directory = try TemporaryDirectory()
         let registry = try ModuleRegistry(modules: RaftModule.raftd)
         let yaml = """
@@ -28,9 +33,9 @@ struct WebSocketSettingsTests {
             _ = try registry.transport("websocket").make(ModuleContext(configuration: try #require(settings)))
             return nil
         } catch let problem as SettingsProblem {
-            return settings?.settings.error(problem).description
+            return settings?.settings.error(problem)
         } catch let error as SettingsError {
-            return error.description
+            return error
         }
     }
 
@@ -55,6 +60,11 @@ struct WebSocketSettingsTests {
     func mistake(change: String, expected: String) throws {
         let line = try #require(try problem([change]))
         #expect(line.contains(expected))
+    }
+
+    @Test("A file of secrets that is missing may be late, so the node exits with a code that systemd retries")
+    func lateFile() throws {
+        #expect(try rejection(["transport.websocket.secretsFile=/missing"])?.isFileUnavailable == true)
     }
 
     @Test("An address with wss:// needs the trait TLS, and no consent")
