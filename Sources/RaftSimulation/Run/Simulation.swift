@@ -23,10 +23,20 @@ public final class Simulation<Work: Workload> {
     ///   - storage: opens a storage of your own at each start of a node, on the files that the last process left. It
     ///     must recover what was committed. Nil for the simulator's own storage.
     ///   - trace: receives a line for each event.
+    /// - Throws: `SimulationFailure` if the workload's state machine is a `StoredStateMachine`.
     public init(
         _ plan: SimulationPlan, workload: Work, requirements: SimulationRequirements = .full,
         storage: ((NodeID, SimulatedFiles) throws -> any LogStorage)? = nil, trace: ((String) -> Void)? = nil
     ) throws {
+        // Its files are real, so a simulated crash could not tear or lose them, and all nodes would share them.
+        if let stored = workload.makeMachine().stored {
+            throw SimulationFailure(
+                seed: plan.seed, property: "start",
+                what: "\(type(of: stored)) is a StoredStateMachine, whose files the simulator cannot crash: simulate a "
+                    + "state machine in memory with the same commands, and test the files with "
+                    + "StoredStateMachineConformance",
+                at: 0, faults: [], end: 0, fingerprint: 0)
+        }
         self.plan = plan
         self.requirements = requirements
         random = SeededRandom(seed: plan.seed, of: .administrator)

@@ -11,7 +11,7 @@ public protocol Workload<Machine>: SendableMetatype {
     /// The answer to an operation.
     associatedtype Answer: Sendable
 
-    /// Returns the state machine before any command.
+    /// Returns the state machine before any command. It must keep its state in memory.
     func makeMachine() -> Machine
 
     /// Starts actors and observers, before the first operation. Default: does nothing.
