@@ -94,7 +94,9 @@ let sources: [Target] = [
             "RaftService", "RaftTracingJournald", "RaftMemory", "RaftFiles",
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, arguments, lifecycle, signals, logging, metrics, tracing, yams,
-        ], embedding: ["HTTP/page.js", "HTTP/page.css"]),
+        ],
+        embedding: ["HTTP/page.js", "HTTP/page.css"]
+            + ["MessageLog", "MessageFile", "MessageFolder"].map { "Templates/MessageLog/\($0).swift" }),
     pluginPart(
         "RaftdModules",
         [
@@ -183,6 +185,8 @@ let development: [Target] = [
     example("Guestbook", ["RaftDaemon"], in: "Examples/Guestbook"),
     exampleModule(
         "FileStorage", ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"], in: "Examples/FileStorage"),
+    // RaftDaemon only embeds these files, which `raftd new stored-machine` writes.
+    exampleModule("MessageLog", ["RaftCore", "RaftFiles"], in: "Sources/RaftDaemon/Templates/MessageLog"),
     exampleModule(
         "GuideSnippets", tls + ["RaftDaemon", "RaftKeyValue", "RaftSQLite", nioCore, nioPosix],
         in: "Examples/Snippets"),
@@ -252,6 +256,10 @@ let development: [Target] = [
     tests("RaftBenchTests", ["raft-bench", "TestHelpers"]),
     .testTarget(
         name: "FileStorageTests", dependencies: ["FileStorage", "RaftSimulation", "RaftCrashRecorder", "TestHelpers"],
+        packageAccess: false),
+    .testTarget(
+        name: "MessageLogTests",
+        dependencies: ["MessageLog", "RaftStorageLMDB", "RaftMemory", "RaftCrashRecorder", "TestHelpers"],
         packageAccess: false),
     .testTarget(
         name: "GuideTests",

@@ -13,7 +13,7 @@ package=$PWD
 export SWIFT_DETERMINISTIC_HASHING=1
 mkdir -p .build/templates
 cd .build/templates
-for kind in machine storage transport sink gateway; do
+for kind in machine stored-machine storage transport sink gateway; do
     rm -rf "my-$kind"
     "$raftd" new "$kind" "my-$kind" >/dev/null
     echo "-- $kind"

@@ -1,8 +1,6 @@
 import RaftCore
-import RaftCrashRecorder
 import RaftMembership
 import RaftTesting
-import Synchronization
 import TestHelpers
 import Testing
 
@@ -92,96 +90,6 @@ struct StateMachinesArticleTests {
         }
     }
 
-    final class Till: StoredStateMachine {
-        private struct Content: Codable {
-            var cents = 0
-            var records: [Int64: [UInt8]] = [:]
-        }
-
-        private struct View: SnapshotView {
-            let cents: Int
-            func write(to sink: SnapshotSink) throws { try sink.encode(cents) }
-        }
-
-        private let file: AtomicFile
-        private let isTemporary: Bool
-        /// The last commit, which readers see. Nil while the file is not open.
-        private let committed = Mutex<Content?>(nil)
-        /// The open transaction.
-        private let added = Mutex(0)
-
-        init(at path: String, isTemporary: Bool = false) {
-            file = AtomicFile(path)
-            self.isTemporary = isTemporary
-        }
-
-        func open() throws -> [StateRecord] {
-            let content = try file.read(Content.self) ?? Content()
-            committed.withLock { $0 = content }
-            return content.records.map { StateRecord(key: $0.key, value: $0.value) }
-        }
-
-        func apply(_ amount: Int32, at entry: EntryPosition) throws -> Int {
-            let cents = try lastCommit().cents + added.withLock { $0 } + Int(amount)
-            guard cents >= 0 else { throw CommandRefused("the till does not have enough money") }
-            added.withLock { $0 += Int(amount) }
-            return cents
-        }
-
-        func commit(_ changes: [StateRecord]) throws {
-            var content = try lastCommit()
-            content.cents += added.withLock { $0 }
-            try store(content, with: changes)
-        }
-
-        func rollback() { added.withLock { $0 = 0 } }
-        func sync() throws -> @Sendable () throws -> Void {
-            try file.sync()
-            return {}
-        }
-
-        func withReader<Value>(_ body: (Int) throws -> Value) throws -> Value { try body(lastCommit().cents) }
-        func snapshot() throws -> (any SnapshotView)? { View(cents: try lastCommit().cents) }
-
-        func install(_ source: SnapshotSource, records: [StateRecord]) throws {
-            try store(Content(cents: source.decode()), with: records)
-        }
-
-        func makeTemporary() -> Till {
-            let temporary = Till(at: file.path + ".temporary", isTemporary: true)
-            temporary.file.remove()  // A process that was killed may have left one.
-            return temporary
-        }
-
-        func close() {
-            committed.withLock { $0 = nil }
-            if isTemporary { file.remove() }
-        }
-
-        private func lastCommit() throws -> Content {
-            guard let content = committed.withLock({ $0 }) else { throw StorageError(.io, "the till is closed") }
-            return content
-        }
-
-        private func store(_ content: Content, with changes: [StateRecord]) throws {
-            var content = content
-            for change in changes { content.records[change.key] = change.value.isEmpty ? nil : change.value }
-            try file.replace(with: content)
-            committed.withLock { $0 = content }
-            added.withLock { $0 = 0 }
-        }
-    }
-
-    @Test("The till passes the conformance suite of stored state machines, with power cuts (C5, C13, C14)")
-    func till() async throws {
-        var options = StoredStateMachineConformanceOptions()
-        options.recorder = .systemCalls
-        try await StoredStateMachineConformance(
-            options: options, make: { directory in Till(at: directory + "/till") },
-            command: { random in Int32.random(in: -9...9, using: &random) }, state: { cents in cents }
-        ).check().requireConformance()
-    }
-
     @Test("The counter works in a test cluster")
     func firstExample() async throws {
         let counter = TestCluster(Counter())
@@ -190,19 +98,20 @@ struct StateMachinesArticleTests {
         #expect(total == 5 && answer == 5)
     }
 
-    enum TillCodec: StateMachineCodec {
-        typealias Command = Int32
+    enum BudgetCodec: StateMachineCodec {
+        typealias Command = Budget.Command
         typealias Output = Int
     }
 
-    @Test("The till and its codec read each other's bytes")
+    @Test("The budget and its codec read each other's bytes")
     func codec() throws {
         var command: [UInt8] = []
         var output: [UInt8] = []
-        try TillCodec.encodeCommand(-7, into: &command)
-        try Till.encodeOutput(9, into: &output)
-        #expect(try command.withUnsafeBytes(Till.decodeCommand) == -7)
-        #expect(try output.withUnsafeBytes(TillCodec.decodeOutput) == 9)
+        var budget = Budget()
+        try BudgetCodec.encodeCommand(.spend(cents: 7), into: &command)
+        let left = try budget.apply(command.withUnsafeBytes(Budget.decodeCommand), at: EntryPosition(index: 1))
+        try Budget.encodeOutput(left, into: &output)
+        #expect(try output.withUnsafeBytes(BudgetCodec.decodeOutput) == 993)
     }
 
     @Test("A state machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")

@@ -42,7 +42,7 @@ struct PackageTemplateTests {
         let yaml = try #require(template.files.first { $0.path == "node.yaml" }).text
         let other: RaftModule =
             switch kind {
-            case .machine: .machine("word-counter") { _ in Register() }
+            case .machine, .storedMachine: .machine("word-counter") { _ in Register() }
             case .storage: .storage("word-counter") { _ in .memory }
             case .transport: .transport("word-counter") { _ in .memory("1", on: MemoryNetwork()) }
             case .sink:
@@ -57,7 +57,8 @@ struct PackageTemplateTests {
         let registry = try ModuleRegistry(modules: RaftModule.raftd + [other])
         let configuration = try load(yaml, registry: registry)
         #expect(configuration.bootstrap)
-        #expect(configuration.machineModule == (kind == .machine ? "word-counter" : "keyvalue"))
+        #expect(
+            configuration.machineModule == ([.machine, .storedMachine].contains(kind) ? "word-counter" : "keyvalue"))
 
         // The daemon rejects a variable with its prefix that is not a setting.
         let dropIn = try #require(template.files.first { $0.path == "word-counter.conf" }).text
@@ -73,6 +74,25 @@ struct PackageTemplateTests {
         let daemon = try #require(template.files.first { $0.path.hasSuffix("Daemon.swift") }).text
         #expect(daemon.contains(#"static let name = "raftd""#))
         #expect(daemon.contains("static let modules = RaftModule.raftd + ["))
+    }
+
+    @Test("A stored state machine gets the sources and the conformance test that this package runs")
+    func storedMachine() throws {
+        func text(_ path: String) throws -> String {
+            String(decoding: try Data(contentsOf: URL(filePath: "\(packageDirectory)/\(path)")), as: UTF8.self)
+        }
+        let files = try PackageTemplate(.storedMachine, named: "chat", package: packageDirectory).files
+        let folder = "Sources/RaftDaemon/Templates/MessageLog"
+        // Only the imports differ, and the trait `slow`, which is ours.
+        let test = try text("Tests/MessageLogTests/ConformanceTests.swift")
+            .replacing("import MessageLog\n", with: "")
+            .replacing("import TestHelpers\nimport Testing\n", with: "import Testing\nimport ChatPlugin\n")
+            .replacing(", .slow)", with: ")")
+        var expected = ["Tests/ChatPluginTests/MessageLogTests.swift": test]
+        for name in try FileManager.default.contentsOfDirectory(atPath: "\(packageDirectory)/\(folder)") {
+            expected["Sources/ChatPlugin/\(name)"] = try text("\(folder)/\(name)")
+        }
+        #expect(Dictionary(uniqueKeysWithValues: files.filter { $0.path.contains("/ChatPlugin") }) == expected)
     }
 
     @Test("The manifest enables the traits of the running program, and no others")

@@ -4,11 +4,13 @@ import RaftPlatform
 /// The package that the command `new` writes: a module, its test, and a daemon that is `raftd` with that module.
 package struct PackageTemplate: Sendable {
     package enum Kind: String, CaseIterable, Sendable {
-        case machine, storage, transport, sink, gateway
+        case machine
+        case storedMachine = "stored-machine"
+        case storage, transport, sink, gateway
 
         var ofModule: RaftModule.Kind {
             switch self {
-            case .machine: .machine
+            case .machine, .storedMachine: .machine
             case .storage: .storage
             case .transport: .transport
             case .sink: .sink
@@ -22,7 +24,7 @@ package struct PackageTemplate: Sendable {
             case .machine: ["state"]
             case .storage: ["log"]
             case .sink: ["trace", "auto"]
-            case .transport, .gateway: []
+            case .storedMachine, .transport, .gateway: []
             }
         }
     }
@@ -39,8 +41,11 @@ package struct PackageTemplate: Sendable {
         var daemonProducts: [String] = []
         /// Whether the module and its test need swift-nio.
         var usesNIO = false
+        /// The start of the file names of `source` and `test`; nil for the package's name and the kind.
+        var stem: String?
         /// The files of the module, its test and its daemon.
         var source: String
+        var otherSources: [(name: String, text: String)] = []
         var test: String
         var daemon: String
         /// The address at which other members reach the node.
@@ -104,24 +109,26 @@ package struct PackageTemplate: Sendable {
         let parts =
             switch kind {
             case .machine: machine
+            case .storedMachine: storedMachine
             case .storage: storage
             case .transport: transport
             case .sink: sink
             case .gateway: gateway
             }
-        let suffix = kind.rawValue.prefix(1).uppercased() + kind.rawValue.dropFirst()
-        return [
-            ("Package.swift", manifest(parts)),
-            ("README.md", readme(parts)),
-            ("Sources/\(type)Plugin/\(type)\(suffix).swift", parts.source),
+        let stem = parts.stem ?? type + kind.rawValue.prefix(1).uppercased() + kind.rawValue.dropFirst()
+        let sources = [(name: "\(stem).swift", text: parts.source)] + parts.otherSources
+        var files: [(path: String, text: String)] = [("Package.swift", manifest(parts)), ("README.md", readme(parts))]
+        files += sources.map { ("Sources/\(type)Plugin/\($0.name)", $0.text) }
+        files += [
             ("Sources/\(name)-daemon/\(type)Daemon.swift", parts.daemon),
-            ("Tests/\(type)PluginTests/\(type)\(suffix)Tests.swift", parts.test),
+            ("Tests/\(type)PluginTests/\(stem)Tests.swift", parts.test),
             ("node.yaml", configuration(parts)),
             ("\(name).conf", dropIn(parts)),
             (".gitignore", ".build/\nPackage.resolved\ndata/\ndata.mark\n*.sock\n*.log\n"),
             (".ci/run", Self.script),
             (".github/workflows/ci.yml", Self.workflow),
         ]
+        return files
     }
 
     /// Writes the package into a folder, and overwrites nothing.
