@@ -35,7 +35,7 @@ struct ConformanceTests {
     }
 
     @Test(
-        "The database conforms, also with power cuts and failing calls during saves, cleaning and installs (C13, C14)",
+        "The database conforms, also with power cuts, failing calls and corruption (C13, C14, C18)",
         arguments: UInt64(1)...(isProving ? 4 : 1))
     func databaseConforms(seed: UInt64) async throws {
         var options = StoredStateMachineConformanceOptions()

@@ -1,6 +1,5 @@
 import Glibc
 import RaftCore
-import TestHelpers
 import RaftMembership
 import Synchronization
 
@@ -19,6 +18,8 @@ enum StoredFault: String, CaseIterable, Sendable {
     case readsAfterClose, closeEmptiesReaders
     case renamesUnsynced, writesInPlace, recordsAfterState, syncDoesNothing, syncsOnlyOwnCommits
     case fullIsIOError, fullIsRefusal, showsUnwritten, syncIgnoresErrors, stuckTimer
+    case ignoresChecksum, corruptFileIsEmpty, corruptionIsIOError, installKeepsCorruption
+    case readHidesCorruption, corruptValueIsEmpty, digestHidesCorruption, sendsCorruption, corruptionIsRefusal
 }
 
 /// Accounts in a file, with a timer and two versions. It has every property, except for the mistake that is set.
@@ -65,6 +66,10 @@ final class FileAccounts: StoredStateMachine {
         var reads = 0
         /// Whether another thread has read before the first entry. In the suite, that one reads all the time.
         var isWatched = false
+        /// The corruption that was found.
+        var corruption: String?
+        /// Whether the file `index` is corrupt. It stands for data that is verified only when a call reads it.
+        var isIndexCorrupt = false
     }
 
     static let usesTime = true
@@ -80,6 +85,7 @@ final class FileAccounts: StoredStateMachine {
     private let writer = pthread_self()
     private let state = Mutex(State())
     private var now: State { state.withLock { $0 } }
+    private var index: AtomicFile { AtomicFile(file.path + ".index") }
 
     init(
         at path: String, _ fault: StoredFault? = nil, isTemporary: Bool = false, makesCopies: Bool = false,
@@ -93,11 +99,20 @@ final class FileAccounts: StoredStateMachine {
     }
 
     var health: StateHealth {
-        StateHealth(problems: fault == .problemInTwoLines ? [RaftProblem("a\nb", advice: "wait")] : [])
+        StateHealth(
+            corruption: now.corruption,
+            problems: fault == .problemInTwoLines ? [RaftProblem("a\nb", advice: "wait")] : [])
     }
 
     func open() throws -> [StateRecord] {
-        let content = try file.read(Content.self) ?? Content()
+        var content = Content()
+        do {
+            content = try file.read(Content.self, verifies: fault != .ignoresChecksum) ?? content
+        } catch let error as StorageError where error.code == .corrupt {
+            if fault == .corruptionIsIOError { throw StorageError(.io, error.message) }
+            if fault != .corruptFileIsEmpty { state.withLock { $0.corruption = error.message } }
+        }
+        do { _ = try index.read(Int.self) } catch { state.withLock { $0.isIndexCorrupt = true } }
         show(content)
         state.withLock { state in
             state.isOpen = true
@@ -109,7 +124,10 @@ final class FileAccounts: StoredStateMachine {
     func close() {
         if fault == .closeCommits { try? commit([]) }
         state.withLock { $0.isOpen = fault == .readsAfterClose }
-        if isTemporary, fault != .temporaryStays { file.remove() }
+        if isTemporary, fault != .temporaryStays {
+            file.remove()
+            index.remove()
+        }
     }
 
     func makeTemporary() throws -> FileAccounts {
@@ -118,6 +136,13 @@ final class FileAccounts: StoredStateMachine {
         if fault != .temporaryFindsLeftovers { temporary.file.remove() }
         if fault == .temporaryHasState { try temporary.file.replace(with: Content(accounts: now.working)) }
         return temporary
+    }
+
+    /// Throws if the index is corrupt, and reports that.
+    private func verifyIndex() throws {
+        guard now.isIndexCorrupt else { return }
+        (original ?? self).state.withLock { $0.corruption = "the index is corrupt" }
+        throw StorageError(.corrupt, "the index is corrupt")
     }
 
     // MARK: Transactions
@@ -138,6 +163,8 @@ final class FileAccounts: StoredStateMachine {
 
     func apply(_ command: Command, at entry: EntryPosition) throws -> Int {
         advance(to: entry)
+        if fault == .corruptionIsRefusal, now.isIndexCorrupt { throw CommandRefused("the index is corrupt") }
+        try verifyIndex()
         if fault == .fullIsRefusal, (try? AtomicFile(file.path + ".new").overwrite(with: 0)) == nil {
             throw CommandRefused("the disk is full")
         }
@@ -261,6 +288,9 @@ final class FileAccounts: StoredStateMachine {
         }
         defer { state.withLock { $0.openReaders -= 1 } }
         guard first.isOpen, fault != .readsFail else { throw Failure() }
+        if fault == .readHidesCorruption, first.isIndexCorrupt { throw Failure() }
+        if fault == .corruptValueIsEmpty, first.isIndexCorrupt { return try body(Reader { [] }) }
+        if fault != .digestHidesCorruption { try verifyIndex() }
         return try body(
             Reader { [self] in
                 switch fault {
@@ -283,11 +313,13 @@ final class FileAccounts: StoredStateMachine {
     // MARK: Snapshots: number of accounts, deadline, hidden number, balances, and one last byte
 
     private struct View: SnapshotView {
-        let accounts: @Sendable () -> Accounts
+        let accounts: @Sendable (_ isForDigest: Bool) throws -> Accounts
 
-        func write(to sink: SnapshotSink) throws {
-            let accounts = accounts()
-            let deadline = accounts.deadline.map { Int($0.attoseconds / 1_000_000_000_000_000) } ?? -1
+        func write(to sink: SnapshotSink) throws { try write(accounts(false), to: sink) }
+        func writeForDigest(to sink: SnapshotSink) throws { try write(accounts(true), to: sink) }
+
+        private func write(_ accounts: Accounts, to sink: SnapshotSink) throws {
+            let deadline = accounts.deadline.map { Int(clamping: $0.attoseconds / 1_000_000_000_000_000) } ?? -1
             for number in [accounts.balances.count, deadline, accounts.hidden] + accounts.balances {
                 try sink.write(number)
             }
@@ -298,8 +330,11 @@ final class FileAccounts: StoredStateMachine {
     func snapshot() -> (any SnapshotView)? {
         let first = now
         guard fault != .noSnapshots else { return nil }
-        return View { [self] in
-            switch fault {
+        return View { [self] isForDigest in
+            if fault == .digestHidesCorruption, first.isIndexCorrupt { throw Failure() }
+            if fault == .sendsCorruption, first.isIndexCorrupt, !isForDigest { return Accounts(hidden: 1) }
+            try verifyIndex()
+            return switch fault {
             case .randomDigest: Accounts(hidden: .random(in: 0...Int.max))
             case .lazyView: now.committed.accounts
             case .installChangesViews where now.installs > first.installs: now.committed.accounts
@@ -320,6 +355,7 @@ final class FileAccounts: StoredStateMachine {
                 hidden: hidden + (fault == .installChangesDigest ? 1 : 0))
             if fault == .installsBeforeEnd { try store(content, with: records) }
             if fault != .installIgnoresEnd { _ = try source.read(UInt8.self) }
+            try index.replace(with: 0)
             try store(content, with: records)
         } catch {
             if fault == .installClearsFirst { show(before) }
@@ -327,6 +363,8 @@ final class FileAccounts: StoredStateMachine {
         }
         state.withLock { state in
             state.installs += 1
+            state.isIndexCorrupt = false
+            if fault != .installKeepsCorruption { state.corruption = nil }
             if fault == .installForgetsTimer { state.timer = nil }
         }
     }

@@ -61,6 +61,15 @@ struct BrokenStoredMachineTests {
         (.showsUnwritten, .stateOnFullDisk, ""),
         (.syncIgnoresErrors, .stateOnFailingDisk, "the sync returned"),
         (.stuckTimer, .timersMoveOn, "100 commands"),
+        (.ignoresChecksum, .corruptState, "set `options.hasChecksums` to false"),
+        (.corruptFileIsEmpty, .corruptState, "`open` returned other records"),
+        (.corruptionIsIOError, .corruptState, "not with the code `corrupt`"),
+        (.installKeepsCorruption, .corruptState, "still set after an install"),
+        (.readHidesCorruption, .corruptState, "the state is the error"),
+        (.corruptValueIsEmpty, .corruptState, "the state is []"),
+        (.digestHidesCorruption, .corruptState, "`writeForDigest` threw"),
+        (.sendsCorruption, .corruptState, "the snapshot is corrupt"),
+        (.corruptionIsRefusal, .corruptState, "the command gave"),
     ]
 
     private static func suite(_ fault: StoredFault? = nil, makesCopies: Bool = false) -> StoredStateMachineConformance<
@@ -76,7 +85,8 @@ struct BrokenStoredMachineTests {
             queries: [1, 3], state: { $0.balances() })
     }
 
-    @Test("A correct state machine conforms, and every property is checked (C5, C13, C14)", arguments: [false, true])
+    @Test(
+        "A correct state machine conforms, and every property is checked (C5, C13, C14, C18)", arguments: [false, true])
     func conforms(makesCopies: Bool) async throws {
         for seed in 1...(isProving ? 20 : 1) as ClosedRange<UInt64> {
             var suite = Self.suite(makesCopies: makesCopies)
@@ -127,6 +137,15 @@ struct BrokenStoredMachineTests {
         let report = await Self.suite(.rollbackKeepsTimer).check(only: ["rollback"])
         let history = try #require(report.failures.first?.history)
         #expect(history.last == "roll back" && history.count { $0.hasPrefix("apply add") } == 1, "\(report)")
+    }
+
+    @Test("A state machine that declares that it has no checksums conforms, and the report says so (C18)")
+    func withoutChecksums() async {
+        var suite = Self.suite(.ignoresChecksum)
+        suite.options.hasChecksums = false
+        let report = await suite.check(only: ["corruption"])
+        #expect(report.isConforming, "\(report)")
+        #expect(report.skipped == ["corruption: the state machine has no checksums"])
     }
 
     @Test("Without a recorder, crashes and faults are skipped")

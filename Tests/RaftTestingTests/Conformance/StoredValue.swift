@@ -2,7 +2,6 @@ import RaftCore
 import RaftMembership
 import RaftTesting
 import Synchronization
-import TestHelpers
 
 /// Keeps the snapshot of a state machine in a file, so that one mistake can be planted in both suites.
 ///

@@ -127,3 +127,16 @@ struct FileIdentity {
         isDirectory = status.st_mode & S_IFMT == S_IFDIR
     }
 }
+
+extension SeededRandom {
+    /// Returns a random offset in a non-empty file: mostly of a byte that is not zero, and often near the start.
+    mutating func offsetToCorrupt(in bytes: [UInt8]) -> Int {
+        let limit = chance(300) ? min(bytes.count, 8192) : bytes.count
+        var offset = 0
+        for _ in 0..<50 {
+            offset = index(below: limit)
+            if bytes[offset] != 0 { break }
+        }
+        return offset
+    }
+}

@@ -34,7 +34,7 @@ extension StorageTrial {
         for _ in 0..<corruptions {
             let name = random.pick(names)
             guard let bytes = image.files[name] else { continue }
-            let offset = place(in: bytes)
+            let offset = random.offsetToCorrupt(in: bytes)
             let bit = UInt8(1) << UInt8(random.index(below: 8))
             var spoiled = image
             spoiled.files[name]?[offset] ^= bit
@@ -71,7 +71,7 @@ extension StorageTrial {
         for _ in 0..<options.corruptions / 4 {
             let name = random.pick(names)
             guard let bytes = image.files[name] else { continue }
-            let offset = place(in: bytes)
+            let offset = random.offsetToCorrupt(in: bytes)
             guard !options.uncheckedBytes[name, default: []].contains(where: { $0.contains(offset) }) else { continue }
             var spoiled = image
             spoiled.files[name]?[offset] ^= 1 << UInt8(random.index(below: 8))
@@ -98,17 +98,6 @@ extension StorageTrial {
         } catch let error as StorageError {
             if isServed { throw failure("\(what): the log was served before corruption was found: \(error)") }
         }
-    }
-
-    /// Returns a random place in a file, mostly one that is not zero, and often near the start.
-    private func place(in bytes: [UInt8]) -> Int {
-        let limit = random.chance(300) ? min(bytes.count, 8192) : bytes.count
-        var offset = 0
-        for _ in 0..<50 {
-            offset = random.index(below: limit)
-            if bytes[offset] != 0 { break }
-        }
-        return offset
     }
 
     private func check(_ image: DirectoryImage, _ corruption: String, accepting states: [StorageModel]) throws {

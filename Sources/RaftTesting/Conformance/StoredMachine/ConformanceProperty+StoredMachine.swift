@@ -47,6 +47,11 @@ extension ConformanceProperty {
         "failing-disk",
         "After an I/O error the files have a whole commit. If the sync has returned, it is the last one.",
         rules: "D2")
+    package static let corruptState = ConformanceProperty(
+        "corruption",
+        "After a flipped bit in its files, the state machine has the right state, or reports corruption. An install "
+            + "repairs it.",
+        rules: "C18")
     package static let rollingUpgrade = ConformanceProperty(
         "rolling-upgrade",
         "Until the new version is in use, both releases give the same results, and read each other's files and "

@@ -1,11 +1,12 @@
 public import RaftCore
 import RaftPlatform
 
-/// Tests a state machine that keeps its state on disk: its transactions, readers, snapshots and crashes.
+/// Tests a state machine that keeps its state on disk: its transactions, readers, snapshots, crashes and corruption.
 ///
 /// ```swift
 /// var options = StoredStateMachineConformanceOptions()
 /// options.recorder = .systemCalls
+/// options.hasChecksums = false  // SQLite has none
 /// let suite = StoredStateMachineConformance(
 ///     options: options, make: { directory in GRDBMachine(Jobs(), at: directory + "/jobs.db") },
 ///     command: { random in .enqueue("job \(random.index(below: 9))") },
@@ -129,6 +130,7 @@ public struct StoredStateMachineConformance<Machine: StoredStateMachine>: Sendab
             (.syncAfterKill, { try $0.syncAfterKill() }),
             (.stateOnFullDisk, { try $0.faults(isDiskFull: true) }),
             (.stateOnFailingDisk, { try $0.faults(isDiskFull: false) }),
+            (.corruptState, { try $0.corruption() }),
         ]
         if Machine.usesTime { checks.append((.timersMoveOn, { try $0.timersMoveOn() })) }
         if let former { checks.append((.rollingUpgrade, { try $0.rollingUpgrade(from: former) })) }
@@ -148,6 +150,13 @@ public struct StoredStateMachineConformanceOptions: Sendable {
     /// Shell patterns for files whose content is meaningless after the process exits. The default is the shared memory
     /// of SQLite.
     public var scratchFiles = ["*-shm"]
+    /// Whether the state machine detects corruption anywhere in its files. If not, that property is skipped.
+    ///
+    /// Set it to false for SQLite, whose pages have no checksums. A node then serves a corrupt value until a scrub
+    /// compares the members (rule C19).
+    public var hasChecksums = true
+    /// The number of times that a bit in the files is flipped.
+    public var corruptions = 100
     /// The maximum time that the suite waits for one step.
     public var timeout = Duration.seconds(60)
 
