@@ -49,13 +49,11 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0
-      - run: scripts/install-packages.sh make python3 python3-venv curl procps bzip2
+      - run: scripts/install-packages.sh make python3 python3-venv curl procps
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Install micromamba, which gets Kubernetes and other tools
-        run: |
-          curl --fail --silent --show-error --location \
-            https://conda.anaconda.org/conda-forge/linux-64/micromamba-2.9.0-0.tar.bz2 |
-            tar --extract --bzip2 --directory /usr/local bin/micromamba
+        uses: mamba-org/setup-micromamba@v3
+        with: { micromamba-version: 2.9.0-0, init-shell: none }
       - run: make release-check
       - if: failure()
         uses: actions/upload-artifact@v4

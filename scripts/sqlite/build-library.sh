@@ -7,28 +7,31 @@
 set -euo pipefail
 version=3.53.4
 sha256=05366adc8ee80c6b1faa71285b49d133c2121238ca58934b077fdeb95934abd4
-# The pool drops a version when Debian has a newer one. The snapshot archive keeps it, under its SHA-1.
-sources=("http://deb.debian.org/debian/pool/main/s/sqlite3/sqlite3_$version.orig.tar.xz"
-    https://snapshot.debian.org/file/de280fe9be54a8b703352cfe890b06f4db8013f2)
+# A mirror drops a version when Debian has a newer one. The snapshot archive keeps it, under its SHA-1.
+pool=pool/main/s/sqlite3/sqlite3_$version.orig.tar.xz
+snapshot=https://snapshot.debian.org/file/de280fe9be54a8b703352cfe890b06f4db8013f2
 options=(ENABLE_COLUMN_METADATA ENABLE_DBSTAT_VTAB ENABLE_FTS5 ENABLE_MATH_FUNCTIONS ENABLE_PREUPDATE_HOOK ENABLE_RTREE
     ENABLE_SNAPSHOT LIKE_DOESNT_MATCH_BLOBS MAX_VARIABLE_NUMBER=250000 USE_URI)
 # SQLite parses the text of every client. These are Debian's flags; some compilers predefine another level.
 hardening=(-fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
 
 folder=${1:?usage: $0 FOLDER}
+scripts=$(cd "$(dirname "$0")/.." && pwd)
 recipe="$version ${options[*]} ${hardening[*]}"
 [ "$(cat "$folder/recipe" 2>/dev/null)" != "$recipe" ] || exit 0
 for tool in curl:curl xz:xz-utils; do
-    command -v "${tool%:*}" >/dev/null || "$(dirname "$0")/../install-packages.sh" "${tool#*:}"
+    command -v "${tool%:*}" >/dev/null || "$scripts/install-packages.sh" "${tool#*:}"
 done
 echo "building SQLite $version (only needed once)"
 mkdir -p "$folder"
 cd "$folder"
 rm -rf recipe source libsqlite3.a
 mkdir source
-for url in "${sources[@]}"; do curl --fail --silent --show-error --location --output source/archive "$url" && break; done
-sha256sum --check --status <<<"$sha256  source/archive" || {
-    echo "cannot download SQLite $version from ${sources[0]}: name a folder with libsqlite3.a in SQLITE=FOLDER" >&2
+# Unlike curl, apt's helper knows the proxy and the credentials of the mirror.
+{ mirror=$("$scripts/apt-mirror.sh") && /usr/lib/apt/apt-helper download-file "$mirror/$pool" source/archive "SHA256:$sha256"; } &>/dev/null ||
+    curl --fail --silent --show-error --location --retry 3 --output source/archive "$snapshot" || true
+sha256sum --check --status <<<"$sha256  source/archive" 2>/dev/null || {
+    echo "cannot download SQLite $version from the mirror of apt or from $snapshot: name a folder with libsqlite3.a in SQLITE=FOLDER" >&2
     exit 1
 }
 export CC=${CC:-clang}

@@ -38,18 +38,19 @@ get_python() {
 # release. So this unpacks the programs of Debian 13, or of the suite in the argument, without installing them.
 get_etcd() {
     local suite=${1:-trixie}
-    local folder=$CLIENTS/etcd-$suite keys=/usr/share/keyrings/debian-archive-keyring.gpg package
+    local folder=$CLIENTS/etcd-$suite keys=/usr/share/keyrings/debian-archive-keyring.gpg mirror package
     PATH=$PATH:$folder/usr/bin
     if command -v etcdctl >/dev/null && [[ $(etcd --version 2>&1) =~ Version:\ 3\.[5-9] ]]; then return; fi
     PATH=$folder/usr/bin:$PATH
     [ ! -e "$folder/usr/bin/etcdctl" ] || return 0
     grep -qx ID=debian /etc/os-release ||
         fail "etcd 3.5 is missing: put etcd and etcdctl from https://github.com/etcd-io/etcd/releases on the path"
+    mirror=$("$here/../../../scripts/apt-mirror.sh")
     mkdir -p "$folder/lists/partial"
     local options=(-qq -o "Dir::Etc::SourceList=$folder/sources.list" -o Dir::Etc::SourceParts=/dev/null
         -o "Dir::State::Lists=$folder/lists" -o "Dir::Cache=$folder" -o Dir::State::status=/dev/null
         -o APT::Sandbox::User=root)
-    echo "deb [signed-by=$keys] http://deb.debian.org/debian $suite main" >"$folder/sources.list"
+    echo "deb [signed-by=$keys] $mirror $suite main" >"$folder/sources.list"
     (cd "$folder" && apt-get "${options[@]}" update && apt-get "${options[@]}" download etcd-server etcd-client) >&2
     for package in "$folder"/etcd-{server,client}_*.deb; do dpkg-deb -x "$package" "$folder"; done
     rm -rf "$folder"/{lists,*.deb,*.bin}
@@ -94,7 +95,7 @@ get_go() {
 get_go_sources() {
     local apt=$folder/apt keys=/usr/share/keyrings/debian-archive-keyring.gpg mirror package
     grep -qx ID=debian /etc/os-release || fail "this check needs Debian, whose packages have the sources of Kubernetes"
-    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -v security | sort -u | sed -n 1p)
+    mirror=$("$here/../../../scripts/apt-mirror.sh")
     mkdir -p "$apt/lists/partial" "$apt/debs"
     echo "deb [signed-by=$keys] $mirror sid main" >"$apt/sources.list"
     local options=(-o "Dir::Etc::SourceList=$apt/sources.list" -o Dir::Etc::SourceParts=/dev/null
