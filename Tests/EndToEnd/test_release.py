@@ -60,9 +60,10 @@ def test_etcd(run, programs, part):
     run(FOLDER / "etcd/check.sh", part, BINARIES=programs)
 
 
-@each(cases("packaging/check.sh"), root="compose kubernetes maintenance", download="workflow compose kubernetes maintenance offsite")
+@each(cases("packaging/check.sh"), root="compose kubernetes maintenance",
+      download="workflow rounding compose kubernetes maintenance offsite")
 def test_packaging(run, request, part):
-    variables = {} if part in ("alerts", "workflow") else {"BINARIES": request.getfixturevalue("programs")}
+    variables = {} if part in ("alerts", "workflow", "rounding") else {"BINARIES": request.getfixturevalue("programs")}
     run(FOLDER / "packaging/check.sh", part, **variables)
 
 

@@ -14,10 +14,13 @@ options=(ENABLE_COLUMN_METADATA ENABLE_DBSTAT_VTAB ENABLE_FTS5 ENABLE_MATH_FUNCT
     ENABLE_SNAPSHOT LIKE_DOESNT_MATCH_BLOBS MAX_VARIABLE_NUMBER=250000 USE_URI)
 # SQLite parses the text of every client. These are Debian's flags; some compilers predefine another level.
 hardening=(-fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+# A fused multiply-add rounds once instead of twice. Compilers use it on arm64 but not on x86-64, so the date functions
+# would return different results, and the replicas of a mixed cluster would diverge.
+rounding=-ffp-contract=off
 
 folder=${1:?usage: $0 FOLDER}
 scripts=$(cd "$(dirname "$0")/.." && pwd)
-recipe="$version ${options[*]} ${hardening[*]}"
+recipe="$version ${options[*]} ${hardening[*]} $rounding"
 [ "$(cat "$folder/recipe" 2>/dev/null)" != "$recipe" ] || exit 0
 for tool in curl:curl xz:xz-utils; do
     command -v "${tool%:*}" >/dev/null || "$scripts/install-packages.sh" "${tool#*:}"
@@ -39,7 +42,7 @@ export CC=${CC:-clang}
     cd source
     tar --extract --xz --strip-components 1 --file archive
     { CC_FOR_BUILD=$CC ./configure --disable-tcl && make sqlite3.c; } >log 2>&1 || { tail log >&2; exit 1; }
-    "$CC" -O2 -fPIC "${hardening[@]}" -DHAVE_FDATASYNC -DHAVE_USLEEP "${options[@]/#/-DSQLITE_}" -c sqlite3.c
+    "$CC" -O2 -fPIC "${hardening[@]}" $rounding -DHAVE_FDATASYNC -DHAVE_USLEEP "${options[@]/#/-DSQLITE_}" -c sqlite3.c
     ar rcs ../libsqlite3.a sqlite3.o
 )
 rm -r source

@@ -32,6 +32,12 @@ echo "the programs hold SQLite $version, from $library"
 if [[ $released < $(date --date '2 years ago' +%F) ]]; then
     echo "warning: SQLite $version is of $released, and has bugs with which a query can end a node: $advice" >&2
 fi
+# Only a warning, because such a library is safe in a cluster whose members all have it.
+instructions=$(objdump --disassemble --no-show-raw-insn "$library" | awk -F '\t' '{ print $2 }' | sort -u)
+if grep -qE '^v?fn?m(add|sub|la|ls)' <<<"$instructions"; then
+    echo "warning: $library has fused multiply-add instructions, so members with another build or architecture can diverge:" \
+        "compile it with -ffp-contract=off" >&2
+fi
 
 # The plugin looks up the functions that Swift does not import by their names, so the programs must export them. With a
 # static Swift runtime the linker exports nothing from an archive, so they get an object file.

@@ -7,6 +7,7 @@
 #   workflow     actionlint accepts the workflows
 #   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
 #   hardening    the programs have full RELRO, and their SQLite a stack protector and _FORTIFY_SOURCE
+#   rounding     the pinned SQLite has no fused multiply-add even if the processor has one, and make static warns of one that has
 #   compose      Compose accepts its file, and three nodes run as the file says, also with sql; needs root
 #   kubernetes   the API server and the controllers of Kubernetes start, update, scale, evict and restore the nodes; needs root
 #   maintenance  a real systemd runs the archiver, and uploads to MinIO; needs root
@@ -40,11 +41,11 @@ run_containers() {
     WORK=$(mktemp -d -p "$work") PYTHONPATH=$PWD/Tests/EndToEnd unshare --net --pid --mount-proc --kill-child "Tests/EndToEnd/packaging/$1"
 }
 
-[ $# -gt 0 ] || set -- alerts workflow image hardening compose kubernetes maintenance offsite
+[ $# -gt 0 ] || set -- alerts workflow image hardening rounding compose kubernetes maintenance offsite
 for part; do
     echo "== $part"
     case $part in
-        alerts | workflow) ;;
+        alerts | workflow | rounding) ;;
         *) [ -x "$BINARIES/raftd" ] || fail "raftd is not in $BINARIES: run make static, or set BINARIES" ;;
     esac
     case $part in
@@ -89,6 +90,19 @@ for part; do
                 --stop-address="0x$(tail -n 1 "$work/addresses")" "$BINARIES/raftd" >"$work/sqlite.s"
             check 'SQLite has a stack protector' grep -q '<__stack_chk_fail' "$work/sqlite.s"
             check 'SQLite has _FORTIFY_SOURCE' grep -qE '<__mem(cpy|set)_chk' "$work/sqlite.s"
+            ;;
+        rounding)
+            # Every arm64 processor has the instruction. clang chooses what to fuse before it optimises, so -O0 saves time.
+            printf '#!/bin/sh\nexec clang "$@" -O0 %s\n' "$([ "$(uname -m)" != x86_64 ] || echo -mfma)" >"$work/cc"
+            chmod +x "$work/cc"
+            check 'SQLite builds' env CC="$work/cc" scripts/sqlite/build-library.sh "$work/sqlite"
+            prepare() { scripts/sqlite/prepare-static.sh "$work/sqlite" "$work/held" &>"$work/prepared"; }
+            check 'make static accepts it' prepare
+            check 'it has no fused multiply-add' test -z "$(grep fused "$work/prepared")"
+            "$work/cc" -x c -c -o "$work/fused.o" - <<<'double fused(double a, double b, double c) { return a * b + c; }'
+            ar rs "$work/sqlite/libsqlite3.a" "$work/fused.o"
+            check 'make static accepts a library that has one' prepare
+            check 'but warns' grep -q 'warning: .*fused' "$work/prepared"
             ;;
         compose)
             docker compose version >/dev/null 2>&1 || get docker-compose
