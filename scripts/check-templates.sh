@@ -28,8 +28,8 @@ echo "-- the README"
     rm -rf event-file
     options=("$@")
     # Uses the program and the folder that are already built.
-    swift() { if [ "$1 $2" = "run raftd" ]; then "$raftd" "${@:3}"; else command swift "$@" "${options[@]}"; fi; }
-    eval "$(sed -n '/^## Extend/,/^## /{/^swift /p}' "$package/README.md")"
+    swift() { command swift "$@" "${options[@]}"; }
+    eval "$(sed -n '/^## Extend/,/^## /{s|^\.build-test/debug/raftd |"$raftd" |p; /^swift /p}' "$package/README.md")"
     "$(swift build --show-bin-path)/event-file-daemon" check --config node.yaml
 )
 

@@ -15,7 +15,7 @@ extension RealProcesses {
             defer { withExtendedLifetime(directory) { for process in started { process.kill() } } }
             @discardableResult
             func start(_ line: String, adding options: [String] = [], until text: String) async throws -> ChildProcess {
-                #expect(readme.contains("swift run \(line) "))
+                #expect(readme.contains("\n\(line) "))
                 let words = line.split(separator: " ").map(String.init)
                 let output = "\(directory.path)/\(started.count)"
                 let process = try ChildProcess(
