@@ -1,5 +1,6 @@
 #!/bin/bash
 # Runs a build, and shows it as one line of progress. Prints the compiler's warnings, and the whole log if the build fails.
+# Without a terminal, it prints a new line every 30 seconds, or every PROGRESS_SECONDS.
 #
 # usage: scripts/show-progress.sh LABEL COMMAND…
 set -uo pipefail
@@ -8,15 +9,30 @@ shift
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 
-printf '%s: ' "$label"
+interval=${PROGRESS_SECONDS:-30}
+elapsed() { printf '%d:%02d' $((SECONDS / 60)) $((SECONDS % 60)); }
 redraw() { [ ! -t 1 ] || printf '\r\e[K%s: %.40s' "$label" "$1"; }
-"$@" 2>&1 | tee "$log" | while read -r line; do
-    if [[ $line =~ ^(\[[0-9/]+\]\ (Compiling|Linking)\ [^ ]+|Fetching|Another\ instance\ of\ SwiftPM) ]]; then redraw "${BASH_REMATCH[1]}"; fi
-done
+# Shows the progress of the build whose output it reads. Reads time out, because one module can compile for minutes.
+follow() {
+    local line step=running due=$interval
+    while read -r -t 1 line || [ $? -gt 128 ]; do
+        if [[ $line =~ ^(\[[0-9/]+\]\ (Compiling|Linking)\ [^ ]+|Fetching|Another\ instance\ of\ SwiftPM) ]]; then
+            step=${BASH_REMATCH[1]}
+            redraw "$step"
+        fi
+        if [ ! -t 1 ] && [ $SECONDS -ge "$due" ]; then
+            echo "$label: $step ($(elapsed))"
+            due=$((SECONDS + interval))
+        fi
+    done
+}
+
+if [ -t 1 ]; then redraw ''; else echo "$label: started"; fi
+"$@" 2>&1 | tee "$log" | follow
 status=$?
-redraw ''
+if [ -t 1 ]; then redraw ''; else printf '%s: ' "$label"; fi
 if [ $status = 0 ]; then
-    printf 'done in %d:%02d\n' $((SECONDS / 60)) $((SECONDS % 60))
+    echo "done in $(elapsed)"
     grep -aE '^/.*warning: ' "$log" | grep -av /checkouts/ | sort -u >&2
 else
     echo failed

@@ -100,5 +100,17 @@ def test_each_script_has_a_test():
     assert [name for name in names if name not in callers] == []
 
 
+@pytest.mark.parametrize("status, outcome", [(0, "done in"), (3, "failed")])
+def test_a_silent_build_shows_progress_without_a_terminal(status, outcome):
+    # The build waits for the end of its input. The timeout only keeps a failing test from hanging.
+    build = f"read -t 60; exit {status}"
+    with subprocess.Popen([FOLDER.parents[1] / "scripts/show-progress.sh", "Building", "bash", "-c", build], text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=os.environ | {"PROGRESS_SECONDS": "1"}) as script:
+        assert any(line.startswith("Building: running (") for line in script.stdout)
+        script.stdin.close()
+        assert f"Building: {outcome}" in script.stdout.read()
+    assert script.returncode == status
+
+
 def test_the_makefile_builds_where_the_tests_look(makefile):
     assert str(FOLDER.parents[1] / ".build-test") in makefile["DEBUG"]
