@@ -7,8 +7,12 @@
 # PATHS='put|read' checks only these paths. RAFTD is an optimised raftd with the trait Etcd, which saves building one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-. scripts/callgrind.bash
 budget=scripts/budget.txt
+if [ "$(uname -m)" != x86_64 ]; then
+    echo "skipped: $budget has the costs on x86_64, and this host is $(uname -m)"
+    exit 0
+fi
+. scripts/callgrind.bash
 mkdir -p .build
 
 # Lines that are not checked become empty, so that the others keep their numbers.
