@@ -17,11 +17,13 @@ concurrency:
 
 jobs:
   ci:
-    runs-on: ubuntu-24.04
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
+        # The jobs for arm64 have not run yet.
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
         command: [.ci/run, make prove]
     container:
       image: swift:6.3-noble

@@ -1,4 +1,5 @@
 # Runs the checks of a release and fresh seeds of the simulator, each night and for each tag. Then it publishes what a tag has built.
+# The programs, the package and the image are built and tested natively on x86-64 and on arm64.
 # This workflow has not run yet. Only actionlint has checked it.
 name: Release
 
@@ -14,7 +15,11 @@ permissions:
 
 jobs:
   programs:
-    runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     container: swift:6.3-bookworm
     steps:
@@ -34,11 +39,15 @@ jobs:
           tar --create --gzip --file "assets/raftd-linux-$(uname -m).tar.gz" LICENSE-APACHE LICENSE-MIT NOTICE \
             --directory .build/deb/usr/bin raftd raftctl
       - uses: actions/upload-artifact@v4
-        with: { name: assets-programs, path: assets }
+        with: { name: "assets-programs-${{ runner.arch }}", path: assets }
 
   # The end-to-end and system tests. They need Debian's packages, and mount disks, create namespaces and boot systemd.
   release-check:
-    runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 360
     container:
       image: swift:6.3-bookworm
@@ -57,7 +66,7 @@ jobs:
       - run: make release-check
       - if: failure()
         uses: actions/upload-artifact@v4
-        with: { name: end-to-end-logs, path: .build/end-to-end, include-hidden-files: true }
+        with: { name: "end-to-end-logs-${{ runner.arch }}", path: .build/end-to-end, include-hidden-files: true }
 
   # The first seed comes from the clock. A seed replays only on its commit, so the artifact has that in its name.
   seeds:
@@ -89,7 +98,11 @@ jobs:
 
   # The commands of the guide "Containers", with a real container engine.
   containers:
-    runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     env:
       COMPOSE_FILE: packaging/compose/compose.yaml
@@ -134,7 +147,7 @@ jobs:
         run: kubectl logs --selector app.kubernetes.io/name=raft --prefix --tail 100
       - run: docker save raftd | gzip >"raftd-image-$(uname -m).tar.gz"
       - uses: actions/upload-artifact@v4
-        with: { name: assets-image, path: raftd-image-*.tar.gz }
+        with: { name: "assets-image-${{ runner.arch }}", path: raftd-image-*.tar.gz }
 
   publish:
     if: github.ref_type == 'tag'
@@ -149,7 +162,7 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v5
         with: { pattern: assets-*, merge-multiple: true, path: assets }
-      - name: Attach the programs, the package and the image to the tag
+      - name: Attach the programs, the packages and the images to the tag
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
