@@ -23,7 +23,7 @@ BINARIES is the directory of raftd and raftctl. The clients are installed from P
 ELECTION is the setting raft.election, which a busy host may need to raise.
 SWITCHED is the directory of a raftd with the switches of the mutations, which `Tests/EndToEnd/run -k unlocked` builds.
 """
-import collections, contextlib, csv, hashlib, os, pathlib, random, re, shutil, signal, socket, subprocess, sys, time
+import collections, contextlib, csv, hashlib, os, pathlib, platform, random, re, shutil, signal, socket, subprocess, sys, time
 
 sys.dont_write_bytecode = True
 from cluster import ADDRESSES, BINARIES, ROOT, GatewayCluster
@@ -45,6 +45,9 @@ def install():
     wanted = f"{requirements.read_text()}{PACKAGE}\n{(PACKAGE / 'pyproject.toml').read_text()}"
     if installed.exists() and installed.read_text() == wanted:
         return
+    if platform.machine() != "x86_64" and not shutil.which("cargo"):
+        print(f"skipped: PyPI has no wheels of libsql for {platform.machine()}: install Rust, so that pip can build them")
+        sys.exit(77)
     print(f"installing the clients into {CLIENTS} (only needed once)", flush=True)
     if subprocess.run([sys.executable, "-c", "import ensurepip"], capture_output=True).returncode:
         subprocess.run([ROOT / "scripts/install-packages.sh", "python3-venv"], check=True)
