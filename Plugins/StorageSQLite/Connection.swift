@@ -1,6 +1,7 @@
 #if SQLite
 import GRDBSQLite
 import RaftCore
+import RaftFiles
 
 /// The error for an allocation that SQLite was denied. Nothing is wrong with the files, and a retry may succeed.
 struct OutOfMemory: Error {}
@@ -182,7 +183,9 @@ final class Connection {
             // The statements are constant and the file was writable, so the last two come from its schema or header.
             return StorageError(.corrupt, "\(path) is corrupt: \(reason)")
         default:
-            return StorageError(.io, "cannot use \(path): \(reason), system error \(sqlite3_system_errno(handle))")
+            let systemCode = sqlite3_system_errno(handle)
+            let cause = systemCode == 0 ? "" : ": \(File.describe(systemError: systemCode))"
+            return StorageError(.io, "cannot use \(path): \(reason)\(cause)")
         }
     }
 }

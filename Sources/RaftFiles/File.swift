@@ -128,6 +128,13 @@ public final class File: Sendable {
         guard rmdir(path) == 0 else { throw StorageError(system: errno, "remove", path) }
     }
 
+    // MARK: Errors
+
+    /// Returns the text for a value of `errno` after a call on a file.
+    ///
+    /// It has the remedy if a limit is reached, or if the file system lacks the call.
+    public static func describe(systemError code: Int32) -> String { SystemError(code: code).descriptionOnFile }
+
     // MARK: Disk space and memory
 
     /// The memory limit of this process in bytes, from its cgroup and `ulimit -d`; nil if neither sets one.

@@ -10,14 +10,35 @@ package struct SystemError: FileError, CustomStringConvertible {
     /// Returns the error of the last system call of this thread.
     package static func last() -> SystemError { SystemError(code: errno) }
 
-    package var description: String { String(cString: strerror(code)) }
+    /// Whether the process or the host has reached its limit of open files, which says nothing about a file or a peer.
+    package var isOutOfDescriptors: Bool { code == EMFILE || code == ENFILE }
 
-    /// The end of a message about a failed call on a file: the remedy if its file system lacks the call, or else empty.
+    /// The system's text for the error.
+    package var reason: String { String(cString: strerror(code)) }
+
+    /// The remedy, if the error means that a limit is reached.
+    package var advice: String? {
+        switch code {
+        case EMFILE:
+            "raise the limit of \(sysconf(CInt(_SC_OPEN_MAX))) file descriptors "
+                + "(LimitNOFILE= in the unit, or ulimit -n)"
+        case ENFILE: "raise the host's limit of file descriptors (sysctl fs.file-max)"
+        case ENOMEM: "raise the limit of memory (MemoryMax= in the unit, ulimit -d, or ulimit -v)"
+        default: nil
+        }
+    }
+
+    package var description: String { advice.map { "\(reason); \($0)" } ?? reason }
+
+    /// The remedy after a failed call on a file: if a limit is reached, or if its file system lacks the call.
     ///
     /// Shared folders, FUSE and network file systems may lack shared `mmap`, locks, or the `fsync` of a directory. They
     /// differ in the code that says so.
-    package var fileSystemAdvice: String {
-        guard [EINVAL, ENODEV, ENOLCK, ENOSYS, ENOTSUP, EOPNOTSUPP].contains(code) else { return "" }
-        return "; its file system does not support that: choose a local file system"
+    package var adviceOnFile: String? {
+        guard [EINVAL, ENODEV, ENOLCK, ENOSYS, ENOTSUP, EOPNOTSUPP].contains(code) else { return advice }
+        return "its file system does not support that: choose a local file system"
     }
+
+    /// The reason why a call on a file has failed, with the remedy.
+    package var descriptionOnFile: String { adviceOnFile.map { "\(reason); \($0)" } ?? reason }
 }

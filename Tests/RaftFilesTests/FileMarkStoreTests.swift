@@ -22,6 +22,27 @@ struct FileMarkStoreTests {
             last: LogID(term: 3, index: 9))
     }
 
+    @Test("Without a free descriptor, the errors name the limit, and do not advise another path")
+    func noDescriptor() async {
+        // The limit holds for a whole process.
+        await #expect(processExitsWith: .success) { try FileMarkStoreTests().useWithoutDescriptors() }
+    }
+
+    private func useWithoutDescriptors() throws {
+        try FileMarkStore(at: path).write(Self.mark(1))
+        let store = FileMarkStore(at: path)
+        let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+        var former = rlimit()
+        getrlimit(resource, &former)
+        setrlimit(resource, [rlimit(rlim_cur: 0, rlim_max: former.rlim_max)])
+        let results = [Result { _ = try store.read() }, Result { try store.write(Self.mark(2)) }]
+        setrlimit(resource, &former)
+        for result in results {
+            let error = try #require(throws: StorageError.self) { try result.get() }
+            try #require(error.message.hasSuffix("0 file descriptors (LimitNOFILE= in the unit, or ulimit -n)"))
+        }
+    }
+
     @Test("The last written mark is read, and there is none before the first (M10)")
     func roundTrip() throws {
         let store = FileMarkStore(at: path)

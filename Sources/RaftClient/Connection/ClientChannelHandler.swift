@@ -174,7 +174,10 @@ final class ClientChannelHandler: ChannelInboundHandler {
         // The caller gave up while the socket was connecting.
         if case .ended = phase { return context.close(promise: nil) }
         deadline = context.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(options.connectTimeout)) { [self] in
-            fail(.unreachable, "\(address) accepts connections but does not answer: is it a client address?")
+            fail(
+                .unreachable,
+                "\(address) accepts connections but does not answer: is it a client address? If so, the node may be "
+                    + "paused, overloaded, or at its limit of file descriptors")
         }
         var buffer = context.channel.allocator.buffer(capacity: 64)
         let hello = ClientHello(

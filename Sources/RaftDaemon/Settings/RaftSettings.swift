@@ -78,7 +78,7 @@ public struct RaftSettings: Sendable {
         // Pipes work too, so that a configuration can be generated: --config /dev/stdin.
         // Streams of the C library are not used, because the process could not exit while one is being read.
         let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw wrong(String(cString: strerror(errno))) }
+        guard file >= 0 else { throw wrong(SystemError.last().description) }
         defer { close(file) }
         var bytes = [UInt8](repeating: 0, count: largestFile + 1)
         var size = 0
@@ -88,7 +88,7 @@ public struct RaftSettings: Sendable {
                 return RaftPlatform.read(file, rest.baseAddress, rest.count)
             }
             if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw wrong(String(cString: strerror(errno))) }
+            guard count >= 0 else { throw wrong(SystemError.last().description) }
             if count == 0 { break }
             size += count
         }

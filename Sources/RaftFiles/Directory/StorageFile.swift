@@ -97,19 +97,17 @@ package final class OpenFile: Sendable {
 
 extension StorageError: FileError {
     package init(system code: Int32, _ action: String, _ path: String) {
-        let why = SystemError(code: code)
+        let error = SystemError(code: code)
         let advice =
-            code == EROFS
-            ? "; under systemd, the directory must be in ReadWritePaths= of the unit" : why.fileSystemAdvice
+            code == EROFS ? "under systemd, the directory must be in ReadWritePaths= of the unit" : error.adviceOnFile
         self.init(
             [ENOSPC, EDQUOT, EFBIG].contains(code) ? .full : .io,
-            "cannot \(action) \(path): \(why) (error \(code))\(advice)")
+            "cannot \(action) \(path): \(error.reason) (error \(code))" + (advice.map { "; \($0)" } ?? ""))
     }
 
     /// Creates the error for a call that needs a new descriptor. A lack of descriptors passes, as a full disk does.
     init(opening code: Int32, _ action: String, _ path: String) {
         self.init(system: code, action, path)
-        guard code == EMFILE || code == ENFILE else { return }
-        self = StorageError(.full, "\(message); raise the limit (LimitNOFILE= in the unit, or ulimit -n)")
+        if SystemError(code: code).isOutOfDescriptors { self.code = .full }
     }
 }

@@ -67,8 +67,14 @@ package final class FileMarkStore: MarkStore {
         do {
             return try StorageFile(opening: location, O_RDONLY)
         } catch {
-            throw StorageError(error.code, "\(error.message); \(advice)")
+            throw StorageError(error.code, message(for: error))
         }
+    }
+
+    /// Returns the message of an error, with advice on the path unless that would mislead: if no file can be opened in
+    /// a writable directory, the process is usually out of descriptors.
+    private func message(for error: StorageError) -> String {
+        error.code == .rejected && access(directory, W_OK) == 0 ? error.message : "\(error.message); \(advice)"
     }
 
     private var advice: String {
@@ -106,7 +112,7 @@ package final class FileMarkStore: MarkStore {
                 try replace(with: bytes)
             }
         } catch let error as StorageError {
-            throw StorageError(error.code == .rejected ? .io : error.code, "\(error.message); \(advice)")
+            throw StorageError(error.code == .rejected ? .io : error.code, message(for: error))
         }
     }
 

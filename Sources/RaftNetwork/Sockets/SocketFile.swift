@@ -92,7 +92,7 @@ final class SocketFile: Sendable {
             let error = SystemError.last()
             RaftPlatform.close(descriptor)
             guard error.code == EADDRINUSE else {
-                throw TransportError("cannot listen on address unix:\(path): \(error)\(error.fileSystemAdvice)")
+                throw TransportError("cannot listen on address unix:\(path): \(error.descriptionOnFile)")
             }
             try removeStale(path, address)
         }
@@ -146,7 +146,7 @@ final class SocketFile: Sendable {
                 RaftPlatform.close(lock)
                 if error.code == EWOULDBLOCK { throw inUse(path) }
                 throw TransportError(
-                    "address unix:\(path) cannot be locked by \(lockPath): \(error)\(error.fileSystemAdvice)")
+                    "address unix:\(path) cannot be locked by \(lockPath): \(error.descriptionOnFile)")
             }
             if let held = FileIdentity(descriptor: lock), held == FileIdentity(lockPath) { return lock }
             RaftPlatform.close(lock)

@@ -125,7 +125,12 @@ package enum SocketListener {
                 // Pauses when the process has no descriptor left. Without it, the event loop would do nothing but
                 // retry.
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
+                    let backoff = AcceptBackoffHandler { failure in
+                        let error = SystemError(code: failure.errnoCode)
+                        if error.isOutOfDescriptors { rejected("\(address) cannot accept it: \(error)", nil) }
+                        return AcceptBackoffHandler.defaultBackoffProvider(error: failure)
+                    }
+                    try channel.pipeline.syncOperations.addHandler(backoff)
                     if throttled != nil { try channel.pipeline.syncOperations.addHandler(AcceptThrottle()) }
                 }
             }

@@ -30,7 +30,7 @@ struct LMDBError: Error {
 
     func storageError(_ path: String) -> StorageError {
         let why = String(cString: mdb_strerror(result.rawValue))
-        let advice = SystemError(code: result.rawValue).fileSystemAdvice
+        let advice = SystemError(code: result.rawValue).adviceOnFile.map { "; \($0)" } ?? ""
         return StorageError(result.code, "\(path): \(operation) failed: \(why) (error \(result.rawValue))\(advice)")
     }
 }

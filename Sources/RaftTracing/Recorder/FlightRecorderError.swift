@@ -6,8 +6,7 @@ package struct FlightRecorderError: Error, CustomStringConvertible, Sendable {
 
     /// - Parameter action: What failed, such as `create FILE`.
     init(_ action: String, _ code: CInt) {
-        let error = SystemError(code: code)
-        self.init("\(action): \(error)\(error.fileSystemAdvice)")
+        self.init("\(action): \(SystemError(code: code).descriptionOnFile)")
     }
 
     /// - Parameter failure: What failed, and why.

@@ -427,7 +427,9 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     private func handshakeTimedOut() {
         guard phase == .handshake else { return }
-        reject(HandshakeRejection(.late, "its handshake timed out"))
+        // The kernel completes a connection for a process that cannot accept it, and so cannot say why.
+        let causes = ": it may be paused, overloaded, or at its limit of file descriptors (LimitNOFILE= or ulimit -n)"
+        reject(HandshakeRejection(.late, "its handshake timed out" + (isOutgoing ? causes : "")))
     }
 
     /// Tells the other end why it is rejected, and closes.

@@ -61,7 +61,10 @@ final class PeerConnector {
                 guard let self, self.attempt?.number == attempt.number else { throw ChannelError.operationUnsupported }
                 return PeerConnection(.outgoing(id, attempt.address), attempt: attempt.number, peers: peers)
             },
-            failed: { [weak self] error in self?.failed(attempt, "\(error)") })
+            failed: { [weak self] error in
+                let system = (error as? IOError).map { SystemError(code: $0.errnoCode) }
+                self?.failed(attempt, "\(error)" + (system?.advice.map { "; \($0)" } ?? ""))
+            })
     }
 
     private func failed(_ attempt: Attempt, _ reason: String) {

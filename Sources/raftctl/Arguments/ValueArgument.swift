@@ -22,7 +22,7 @@ enum ValueArgument {
             if count == 0 { return bytes.isEmpty ? nil : bytes }
             if count < 0 {
                 if errno == EINTR { continue }
-                throw Failure(.failed, "standard input cannot be read: \(String(cString: strerror(errno)))")
+                throw Failure(.failed, "standard input cannot be read: \(SystemError.last())")
             }
             if byte == UInt8(ascii: "\n") { return bytes }
             bytes.append(byte)
@@ -41,7 +41,7 @@ enum ValueArgument {
             if count == 0 { return bytes }
             if count < 0 {
                 if errno == EINTR { continue }
-                throw Failure(.failed, "\(name) cannot be read: \(String(cString: strerror(errno)))")
+                throw Failure(.failed, "\(name) cannot be read: \(SystemError.last())")
             }
             bytes += chunk[..<count]
             guard bytes.count <= limit else {

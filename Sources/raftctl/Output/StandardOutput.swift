@@ -17,7 +17,7 @@ enum StandardOutput {
 
     private static func writeUnchanged(_ bytes: [UInt8]) throws(Failure) {
         if let error = write(bytes, to: STDOUT_FILENO) {
-            throw Failure(.failed, "standard output cannot be written: \(String(cString: strerror(error)))")
+            throw Failure(.failed, "standard output cannot be written: \(SystemError(code: error))")
         }
     }
 

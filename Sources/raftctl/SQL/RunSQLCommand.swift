@@ -198,6 +198,6 @@ extension RunSQLCommand {
         try global.show("\(path) has the database as of entry \(index)\n", ["file": path, "index": index.rawValue])
     }
 
-    private static var systemError: String { String(cString: strerror(errno)) }
+    private static var systemError: String { SystemError.last().description }
 }
 #endif

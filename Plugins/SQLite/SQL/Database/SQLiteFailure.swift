@@ -1,6 +1,7 @@
 #if SQLite
 import GRDBSQLite
 import RaftCore
+import RaftFiles
 
 #if canImport(Glibc)
 import Glibc
@@ -59,7 +60,7 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
     /// Returns the error for the node.
     /// - Parameter isOfCommand: Whether a command has failed. After an SQLite bug, all members then find corruption.
     func storageError(at path: String, isOfCommand: Bool = false) -> StorageError {
-        let cause = systemCode == 0 ? "" : " (\(String(cString: strerror(systemCode))))"
+        let cause = systemCode == 0 ? "" : " (\(File.describe(systemError: systemCode)))"
         let (kind, advice): (StorageError.Code, String) =
             switch code & 0xff {
             case _ where isDiskFull: (.full, "; free disk space")
@@ -70,7 +71,7 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
                 (.corrupt, Self.adviceOnSchema)
             case SQLITE_CORRUPT, SQLITE_NOTADB:
                 (.corrupt, "; move it away, and the node gets a snapshot from the leader")
-            default: (.io, StorageError.fileSystemAdvice(for: systemCode))
+            default: (.io, "")
             }
         return StorageError(kind, "\(path): \(description)\(cause)\(advice)")
     }
@@ -92,14 +93,7 @@ extension StorageError {
     /// Creates the error for a system call that has just failed.
     init(cannot action: String, _ path: String, code: Int32 = errno) {
         let isFull = Self.meansFull(code) && action != "sync"
-        let reason = String(cString: strerror(code)) + Self.fileSystemAdvice(for: code)
-        self.init(isFull ? .full : .io, "cannot \(action) \(path): \(reason)")
-    }
-
-    /// Returns the remedy if an `errno` says that the file system lacks a call, such as shared `mmap`; otherwise empty.
-    fileprivate static func fileSystemAdvice(for code: Int32) -> String {
-        guard [EINVAL, ENODEV, ENOLCK, ENOSYS, ENOTSUP, EOPNOTSUPP].contains(code) else { return "" }
-        return "; its file system does not support that: choose a local file system"
+        self.init(isFull ? .full : .io, "cannot \(action) \(path): \(File.describe(systemError: code))")
     }
 
     fileprivate static func meansFull(_ code: Int32) -> Bool { code == ENOSPC || code == EDQUOT || code == EFBIG }

@@ -130,6 +130,6 @@ final class GuardedCommand: Sendable {
 
     private static func failure(_ error: CInt) -> Failure {
         Failure(
-            .failed, "the process that supervises the command cannot be started: \(String(cString: strerror(error)))")
+            .failed, "the process that supervises the command cannot be started: \(SystemError(code: error))")
     }
 }

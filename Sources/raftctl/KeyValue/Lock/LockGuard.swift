@@ -152,7 +152,7 @@ struct LockGuard {
     }
 
     private static func fail(_ what: String, _ error: CInt, code: Int32) -> Never {
-        StandardOutput.writeError("raftctl: \(what): \(String(cString: strerror(error)))\n")
+        StandardOutput.writeError("raftctl: \(what): \(SystemError(code: error))\n")
         exit(code)
     }
 }
