@@ -40,7 +40,8 @@ struct DiskBudget: Sendable {
     private func spaceForSnapshots(of size: Int, growingBy growth: Int) -> Int {
         guard stateReserve == 0 else { return 0 }
         let names = ((try? File.names(in: directory)) ?? []).filter { $0.hasPrefix("snapshot-") }
-        let taken = names.reduce(0) { $0 + ((try? File(opening: "\(directory)/\($1)").size()) ?? 0) }
+        // A sparse file can have any size, and the sum must not overflow.
+        let taken = names.reduce(0) { $0 + min((try? File(opening: "\(directory)/\($1)").size()) ?? 0, 1 << 50) }
         return max(0, 2 * size + growth - taken)
     }
 }

@@ -32,6 +32,17 @@ public final class File: Sendable {
         return try descriptor.read(into: buffer, at: UInt64(offset))
     }
 
+    /// Returns all bytes of the file.
+    /// - Throws: `StorageError` code `rejected` if the file is larger than the memory of this process, or `io`.
+    public func contents() throws(StorageError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: try descriptor.sizeToLoad())
+        let count = bytes.withUnsafeMutableBytes { buffer in
+            Result { () throws(StorageError) in try read(into: buffer, at: 0) }
+        }
+        bytes.removeLast(bytes.count - (try count.get()))
+        return bytes
+    }
+
     /// Writes all of `bytes`. After an error, a part of them may be in the file.
     public func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(StorageError) {
         guard offset >= 0 else { throw negativeOffset("write") }

@@ -142,7 +142,7 @@ public final class RecordFile: Sendable {
     /// Visits all records, and makes them durable.
     private static func reopen(_ path: String, _ visit: (UnsafeRawBufferPointer) throws -> Void) throws -> State {
         let file = try StorageFile(opening: path, O_RDWR)
-        let size = Int(try file.size())
+        let size = try file.sizeToLoad()
         let bytes = try [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
             count = try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: 0)
         }

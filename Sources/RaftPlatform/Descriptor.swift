@@ -85,9 +85,11 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
     package func write(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(Failure) {
         var done = 0
         while done < buffer.count, let base = buffer.baseAddress {
-            done += try Self.call("write", path) {
+            let count = try Self.call("write", path) {
                 pwrite(number, base + done, buffer.count - done, off_t(offset) + off_t(done))
             }
+            guard count > 0 else { throw Failure(system: EIO, "write", path) }
+            done += count
         }
     }
 

@@ -28,7 +28,7 @@ private func read(_ clock: clockid_t) -> UInt64 {
     var time = timespec()
     // This fails only for an unknown clock.
     clock_gettime(clock, &time)
-    // A time before 1970 is returned as 1970.
+    // A time before 1970 is returned as 1970, and one after 2262 as 2262, so that it also fits into an `Int64`.
     guard time.tv_sec >= 0 else { return 0 }
-    return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+    return min(UInt64(time.tv_sec), UInt64(Int64.max) / 1_000_000_000 - 1) * 1_000_000_000 + UInt64(time.tv_nsec)
 }

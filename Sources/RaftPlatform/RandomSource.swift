@@ -4,13 +4,8 @@ package enum RandomSource {
     ///
     /// Blocks only if the kernel has not collected enough randomness since the host started.
     package static func next() -> UInt64 {
-        var value: UInt64 = 0
-        let code = withUnsafeMutableBytes(of: &value) { bytes -> CInt in
-            guard let start = bytes.baseAddress else { return -1 }
-            return Platform.fillRandomly(start, count: bytes.count)
-        }
-        // Without random numbers, two clusters could get the same identity.
-        precondition(code == 0, "getentropy failed with error \(errno)")
-        return value
+        // Unlike `getentropy`, this falls back to `/dev/urandom` where a sandbox denies the system call.
+        var generator = SystemRandomNumberGenerator()
+        return generator.next()
     }
 }

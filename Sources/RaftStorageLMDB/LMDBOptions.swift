@@ -1,6 +1,5 @@
 import RaftCore
 import RaftFiles
-import RaftPlatform
 
 /// The options of the LMDB storage. The defaults suit nodes of any size.
 public struct LMDBOptions: Sendable {
@@ -38,8 +37,7 @@ public struct LMDBOptions: Sendable {
     /// Returns the number of blocks of a write-ahead log in `directory`, or 0 for none.
     func writeAheadLogBlocks(in directory: DataDirectory) -> Int {
         guard writeAheadLogBytes > 0 else { return 0 }
-        var system = statvfs()
-        let capacity = statvfs(directory.path, &system) == 0 ? Int(system.f_blocks) * Int(system.f_frsize) : .max
+        let capacity = File.diskSpace(at: directory.path)?.total ?? .max
         return max(16, min(writeAheadLogBytes, capacity / 32) / WriteAheadLog.blockSize)
     }
 

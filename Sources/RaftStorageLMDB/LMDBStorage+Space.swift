@@ -165,7 +165,7 @@ extension LMDBStorage {
         guard fstat(environment.descriptor, &status) == 0 else { return nil }
         let kept = max(stateReserve, reserve + spaceForSnapshots(growingBy: 0))
         let growth = max(0, options.space(around: environment).available - kept)
-        return UInt64(max(0, min(options.maximumMapSize, Int(status.st_size) + growth) - reserve))
+        return UInt64(max(0, min(options.maximumMapSize, min(Int(status.st_size), 1 << 60) + growth) - reserve))
     }
 
     /// - Throws: `full` if the system refuses the address space. The map then keeps its size.

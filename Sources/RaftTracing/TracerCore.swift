@@ -20,7 +20,7 @@ final class TracerCore: Sendable {
         self.clock = clock
     }
 
-    func now() -> UInt64 { if let clock { clock() } else { Self.wallClock() } }
+    func now() -> UInt64 { if let clock { clock() } else { WallClock.nanoseconds() } }
 
     /// Returns the scope of a module, and creates it with `level` if there is none.
     func scope(_ module: String, level: UInt8) -> TracerScope {
@@ -33,13 +33,4 @@ final class TracerCore: Sendable {
     }
 
     var all: [TracerScope] { scopes.withLock { $0 } }
-
-    /// Returns the time of day in nanoseconds since 1970.
-    @Sendable
-    static func wallClock() -> UInt64 {
-        var time = timespec()
-        // This fails only for an unknown clock. A time before 1970 is returned as 1970.
-        clock_gettime(CLOCK_REALTIME, &time)
-        return time.tv_sec < 0 ? 0 : UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
-    }
 }

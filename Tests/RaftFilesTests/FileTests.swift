@@ -20,6 +20,16 @@ struct FileTests {
         return Array(bytes[..<count])
     }
 
+    @Test("A file is loaded whole, unless it is larger than the memory")
+    func contents() throws {
+        let file = try File(creating: path)
+        try write([1, 2, 3], to: file, at: 0)
+        #expect(try file.contents() == [1, 2, 3])
+        try file.truncate(to: 1 << 43)
+        let error = #expect(throws: StorageError.self) { try File(opening: path).contents() }
+        #expect(error?.code == .rejected)
+    }
+
     @Test("Bytes are written and read at an offset, and a rename replaces the old file")
     func replacing() throws {
         try write([7], to: File(creating: path), at: 0)

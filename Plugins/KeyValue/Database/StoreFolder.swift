@@ -128,8 +128,9 @@ final class StoreFolder {
     /// Returns the bytes of the root between its label and its checksum.
     private func checkedRoot() throws -> SnapshotSource {
         let file = try File(opening: rootPath)
-        var bytes = [UInt8](repeating: 0, count: try file.size())
-        do { _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) } } catch {
+        let bytes: [UInt8]
+        do { bytes = try file.contents() } catch {
+            if error.code == .rejected { throw error }
             throw corrupt("\(error)")
         }
         guard try FileLabel.root.begins(bytes, of: rootPath),

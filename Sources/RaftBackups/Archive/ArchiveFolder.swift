@@ -118,7 +118,8 @@ package final class ArchiveFolder: Sendable {
 
     /// Returns the total size of the files that can be opened.
     static func size(of paths: [String]) -> Int {
-        paths.reduce(0) { $0 + Int((try? BackupFile(opening: $1, O_RDONLY).size()) ?? 0) }
+        // A sparse file can have any size, and the sum must not overflow.
+        paths.reduce(0) { $0 + Int(min((try? BackupFile(opening: $1, O_RDONLY).size()) ?? 0, 1 << 50)) }
     }
 
     private static func newestHeader(in path: String) -> BackupHeader? {

@@ -42,12 +42,19 @@ package enum MemoryLimits {
         }
     }
 
+    /// The lowest of the limit of the cgroup, the limits of the process, and the memory of the host, in bytes.
+    static var lowest: UInt64 { min(shared, Platform.addressSpaceLimit, Platform.dataLimit) }
+
     /// A number that changes with the limit of the cgroup, the limits of the process, and the memory of the host.
     static var fingerprint: UInt64 {
+        [Platform.addressSpaceLimit, Platform.dataLimit].reduce(shared) { $0 &* 31 &+ $1 }
+    }
+
+    /// The lower of the limit of the cgroup and the memory of the host, in bytes.
+    private static var shared: UInt64 {
         let host = UInt64(clamping: sysconf(Int32(_SC_PHYS_PAGES))) &* UInt64(clamping: sysconf(Int32(_SC_PAGESIZE)))
         let cgroup = lowestLimit(ofCgroups: lines(of: "/proc/self/cgroup"), under: "/sys/fs/cgroup")
-        let process = [Platform.addressSpaceLimit, Platform.dataLimit]
-        return process.reduce(min(host, cgroup)) { $0 &* 31 &+ $1 }
+        return host > 0 ? min(host, cgroup) : cgroup
     }
 
     /// Returns the lowest memory limit of these cgroups and their parents, in bytes; `UInt64.max` if there is none.

@@ -83,6 +83,18 @@ extension StorageFile {
         StorageError(.io, "\(path) is not a regular file: move it away")
     }
 
+    /// Returns the size of a file that is about to be read into memory as a whole.
+    /// - Throws: `StorageError` code `rejected` if it cannot fit, because a failed allocation traps.
+    package func sizeToLoad() throws(StorageError) -> Int {
+        let size = try size()
+        // Measuring reads several system files, which a small file is not worth.
+        guard size > 1 << 20, case let limit = MemoryLimits.lowest, size > limit else { return Int(size) }
+        throw StorageError(
+            .rejected,
+            "cannot load \(path): it has \(size) bytes, and this process has \(limit) bytes of memory; allow more "
+                + "memory, or replace the file if its size is wrong")
+    }
+
     /// Asks the file system to overwrite this empty file in place (`chattr +C`). Otherwise btrfs needs free space for
     /// every write, also within allocated space (rule D4). Other file systems reject the request, which is ignored.
     package func disableCopyOnWrite() { Platform.disableCopyOnWrite(of: number) }

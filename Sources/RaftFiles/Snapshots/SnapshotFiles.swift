@@ -119,7 +119,8 @@ extension DataDirectory {
     package func sizeOfSnapshots() -> Int {
         ((try? snapshotFiles()) ?? []).reduce(0) { sum, file in
             var status = stat()
-            return stat(path(of: file), &status) == 0 ? sum + Int(status.st_size) : sum
+            // A sparse file can have any size, and the sum must not overflow.
+            return stat(path(of: file), &status) == 0 ? sum + min(Int(status.st_size), 1 << 50) : sum
         }
     }
 

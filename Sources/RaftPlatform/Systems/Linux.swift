@@ -157,11 +157,6 @@ package enum Platform: OperatingSystem {
 
     // MARK: The process
 
-    static func fillRandomly(_ bytes: UnsafeMutableRawPointer, count: Int) -> CInt {
-        // This calls getrandom(2), and retries the call after a signal.
-        getentropy(bytes, count)
-    }
-
     package static var executablePath: String? { "/proc/self/exe" }
 
     package static var executable: (size: Int64, changed: timespec)? {

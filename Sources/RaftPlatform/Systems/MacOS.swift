@@ -122,11 +122,6 @@ package enum Platform: OperatingSystem {
 
     // MARK: The process
 
-    static func fillRandomly(_ bytes: UnsafeMutableRawPointer, count: Int) -> CInt {
-        arc4random_buf(bytes, count)
-        return 0
-    }
-
     package static var executablePath: String? {
         var image = Dl_info()
         return dladdr(#dsohandle, &image) == 0 ? nil : String(cString: image.dli_fname)

@@ -88,8 +88,6 @@ protocol OperatingSystem {
 
     // MARK: The process
 
-    /// Fills at most 256 bytes with random bits from the kernel.
-    static func fillRandomly(_ bytes: UnsafeMutableRawPointer, count: Int) -> CInt
     /// A path that opens this program's file.
     static var executablePath: String? { get }
     /// The size of this program's file, and the time of its last change.

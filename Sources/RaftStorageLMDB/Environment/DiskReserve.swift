@@ -18,7 +18,7 @@ struct DiskReserve {
         allocated = fileSize
         // A full XFS fails to allocate space that a file already has.
         var status = stat()
-        if fstat(descriptor, &status) == 0, Int(status.st_blocks) * 512 >= fileSize { return }
+        if fstat(descriptor, &status) == 0, Int128(status.st_blocks) * 512 >= fileSize { return }
         // Not `posix_fallocate`: on file systems without support it reads and writes a byte of every block.
         var errorNumber: Int32
         repeat { errorNumber = raft_fallocate(descriptor, fileSize) == 0 ? 0 : errno } while errorNumber == EINTR

@@ -30,7 +30,7 @@ struct WriteAheadLogContent {
             return
         }
         let file = try StorageFile(opening: path, O_RDONLY)
-        let blocks = Int(try file.size()) / WriteAheadLog.blockSize
+        let blocks = try file.sizeToLoad() / WriteAheadLog.blockSize
         var bytes = [UInt8](repeating: 0, count: blocks * WriteAheadLog.blockSize)
         var failure: (any Error)?
         // Block by block, so that a bad sector costs only its own record.

@@ -46,7 +46,7 @@ public final class FlightRecorder: Sendable {
         capacity = min(max(events, 64), 1 << 24)
         header = FlightRecording.Header(
             slots: UInt32(capacity), node: node, cluster: cluster, process: UInt32(truncatingIfNeeded: getpid()),
-            started: (clock ?? TracerCore.wallClock)())
+            started: clock?() ?? WallClock.nanoseconds())
         let size = FlightRecording.Header.size + capacity * FlightSlot.size
         let address: UnsafeMutableRawPointer
         if let path {

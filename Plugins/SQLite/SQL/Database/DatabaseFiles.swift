@@ -93,7 +93,8 @@ final class DatabaseFiles {
         var file = stat()
         guard var disk = File.diskSpace(at: path), stat(path, &file) == 0 else { return nil }
         // Free pages that are holes are not free space. A compressing file system also uses less than the size.
-        let free = max(0, min(Int(file.st_size), Int(file.st_blocks) * 512) - usedBytes)
+        let allocated = Int(clamping: Int128(max(0, file.st_blocks)) * 512)
+        let free = max(0, min(Int(file.st_size), allocated) - usedBytes)
         let unwritten = max(0, usedBytes - Int(file.st_size))
         disk.reusable = free - unwritten
         disk.stateBytes = usedBytes
