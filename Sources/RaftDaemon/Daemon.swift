@@ -43,6 +43,7 @@ extension Daemon {
         // Each worker thread of libdispatch sets its priority, and tells syslog if it may not, which is harmless. On
         // the main actor, this line runs before the first such thread starts.
         setenv("LIBDISPATCH_LOG", "NO", 0)
+        ProcessSetup.run()
         await RootCommand<Self>.runProcess()
     }
 }

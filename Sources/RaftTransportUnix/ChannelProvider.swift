@@ -69,7 +69,7 @@ extension TransportProvider {
         makeProvider: @escaping @Sendable (ChannelContext) -> any ChannelProvider
     ) -> TransportProvider {
         TransportProvider { context in
-            let environment = EventLoopEnvironment.make(for: context)
+            let environment = try EventLoopEnvironment.make(for: context)
             let answers = EventLoopQueue(eventLoop: environment.eventLoop, owning: nil)
             let provider = makeProvider(
                 ChannelContext(eventLoop: environment.eventLoop, queue: answers, tracer: context.tracer))

@@ -30,7 +30,7 @@ extension TransportProvider {
             if let files = options.tls, options.certificates == nil, !options.allowInsecureTCP {
                 options.certificates = try Certificates(files, tracer: context.tracer)
             }
-            let environment = EventLoopEnvironment.make(for: context)
+            let environment = try EventLoopEnvironment.make(for: context)
             let transport = ChannelTransport(
                 context: context, listeningOn: addresses, options: options, environment: environment)
             return (transport, environment)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftClient
 import RaftPlatform
 
 /// Runs `raftctl`. Prints a failure as one line on standard error, and exits with its exit code.
@@ -8,6 +9,8 @@ enum Program {
         if var lockGuard = LockGuard(arguments: CommandLine.arguments) { lockGuard.run() }
         // If the reader of the output has closed it, `write` returns an error instead of ending the process.
         signal(SIGPIPE, SIG_IGN)
+        ProcessSetup.run()
+        RaftClient.startSingleEventLoop()
         do {
             try ArgumentCheck.check()
             var command = try Raftctl.parseAsRoot()

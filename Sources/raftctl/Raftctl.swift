@@ -14,8 +14,8 @@ struct Raftctl: AsyncParsableCommand {
               raftctl watch colour
 
             Exit codes: 0 done; 1 failed; 2 key or lease not found; 3 no leader, or not reachable within the timeout; \
-            4 rejected; 5 outcome unknown, the change may or may not be applied; 64 usage. The help of status and \
-            verify has further ones.
+            4 rejected; 5 outcome unknown, the change may or may not be applied; 64 usage; 71 out of threads or \
+            file descriptors. The help of status and verify has further ones.
             """,
         version: "0.1.0",
         groupedSubcommands: [

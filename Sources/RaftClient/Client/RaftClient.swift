@@ -3,6 +3,7 @@ public import NIOPosix
 public import RaftCore
 package import RaftMembership
 import RaftNetwork
+import RaftPlatform
 public import RaftTracing
 import Synchronization
 
@@ -76,6 +77,14 @@ public final class RaftClient: Sendable {
         options.timeout = timeout
         options.followsLeader = followsLeader
         self.init(endpoints: endpoints, options: options, tracer: tracer, eventLoopGroup: eventLoopGroup)
+    }
+
+    /// Starts the default event loop group with one thread, or terminates the process with one line. Call it once, at
+    /// the start of a tool. SwiftNIO would start a thread for each core, and trap at a limit.
+    package static func startSingleEventLoop() {
+        do { try ResourceShortage.check(eventLoops: 1) } catch { error.terminateProcess() }
+        NIOSingletons.groupLoopCountSuggestion = 1
+        _ = MultiThreadedEventLoopGroup.singleton
     }
 
     /// Loads the certificates here, because an event loop must not read files.

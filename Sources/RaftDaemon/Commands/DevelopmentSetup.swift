@@ -84,7 +84,11 @@ final class DevelopmentSetup {
 
     /// Returns these ports of loopback, with another one in place of each that is in use.
     private static func freePorts(preferring ports: [UInt16]) async throws -> [Int] {
-        let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+        // The singleton would keep a thread for each core.
+        try ResourceShortage.check(eventLoops: 1)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        defer { group.shutdownGracefully { _ in } }
+        let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
         // All stay open until the end, so that no port is chosen twice.
         var channels: [any Channel] = []

@@ -11,7 +11,7 @@ struct RootCommand<Program: Daemon>: ProgramCommand {
             abstract: "A node of a Raft cluster.",
             discussion:
                 "Exit codes: 0 done, 1 failed, 64 usage or settings, 65 missing or outdated data, 70 the node stopped "
-                + "after an error.",
+                + "after an error, 71 out of threads or file descriptors.",
             version: "\(Program.name) \(Program.version)",
             subcommands: [
                 RunCommand.self, CheckCommand.self, InspectCommand.self, RecoverCommand<Node>.self,

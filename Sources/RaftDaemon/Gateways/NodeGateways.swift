@@ -1,5 +1,6 @@
 import RaftClient
 import RaftCore
+import RaftPlatform
 import RaftService
 import RaftTracing
 import ServiceLifecycle
@@ -38,6 +39,7 @@ struct NodeGateways: Sendable {
                 if let gateway = gateway as? any RelayingGateway {
                     clients.serveGateway(named: name) { await gateway.serveRelayed($0, role: $1) }
                 }
+                try ResourceShortage.check(eventLoops: options.threads)
                 let server = GatewayServer(gateway, options)
                 try await server.listen()
                 services.append((availability, server))

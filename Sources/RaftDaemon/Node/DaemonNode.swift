@@ -2,6 +2,7 @@ package import RaftCore
 import RaftFiles
 import RaftMembership
 import RaftNetwork
+import RaftPlatform
 package import RaftTracing
 import RaftTransportUnix
 import ServiceLifecycle
@@ -65,12 +66,14 @@ package final class DaemonNode: Service {
     ///   - tracer: The tracer for the node's events; nil to create one from the settings.
     ///   - service: The data from the service manager. The default is a process without one.
     ///   - ownsProcess: Whether the node gets the logs, metrics and spans for which the program has no backend.
-    /// - Throws: `StorageError`, `TransportError`, `RaftError`, `SettingsError` or `DaemonError`. Their
-    ///   descriptions have one line.
+    /// - Throws: `StorageError`, `TransportError`, `RaftError`, `SettingsError`, `ResourceShortage` or `DaemonError`.
+    ///   Their descriptions have one line.
     package static func start(
         configuration: NodeSettings, registry: ModuleRegistry, tracer: RaftTracer? = nil,
         service: ServiceEnvironment = ServiceEnvironment(), ownsProcess: Bool = false
     ) async throws -> DaemonNode {
+        // A node needs about this much by its first snapshot. The check also covers the event loop of a plugin.
+        try ResourceShortage.check(threads: 14, descriptors: 32)
         let configuration = try configuration.resolvingID(registry)
         let isOwnTracer = tracer == nil
         let tracer = try tracer ?? TraceSetup.tracer(configuration, registry)
@@ -113,7 +116,7 @@ package final class DaemonNode: Service {
         let storage = marked(try registry.storage(configuration.storageModule).make(context), configuration)
         let transport = try registry.transport(configuration.transportModule).make(context)
         let discoverer = try configuration.makeDiscoverer(context, registry)
-        let threads = NodeThreads()
+        let threads = try NodeThreads()
         let raft: Raft<AnyStateMachine>
         var servers = Servers()
         do {
@@ -215,7 +218,7 @@ package final class DaemonNode: Service {
         limits.allowInsecureTCP = configuration.metricsAllowInsecureTCP
         limits.hosts = PageHosts(configuration)
         let server = MetricsServer(
-            eventLoop: threads.makeEventLoop(), limits: limits, certificates: context.certificates,
+            eventLoop: try threads.makeEventLoop(), limits: limits, certificates: context.certificates,
             tracer: context.tracer)
         try await server.start(listening: configuration.metricsListen.map { try RaftAddress($0) })
         return server

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import RaftPlatform
 import RaftTransportUnix
 import Synchronization
 
@@ -7,14 +8,20 @@ import Synchronization
 final class NodeThreads: Sendable {
     /// The event loop of the driver, the transport and the clients. They share it, so that a request does not change
     /// threads.
-    let environment = EventLoopEnvironment()
+    let environment: EventLoopEnvironment
     /// The groups with the other event loops; nil after `end`.
     private let groups = Mutex<[MultiThreadedEventLoopGroup]?>([])
+
+    init() throws(ResourceShortage) {
+        try ResourceShortage.check(eventLoops: 1)
+        environment = EventLoopEnvironment()
+    }
 
     var hasEnded: Bool { groups.withLock { $0 == nil } }
 
     /// Returns an event loop with its own thread, for work that would delay the driver.
-    func makeEventLoop() -> any EventLoop {
+    func makeEventLoop() throws(ResourceShortage) -> any EventLoop {
+        try ResourceShortage.check(eventLoops: 1)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         groups.withLock { $0?.append(group) }
         return group.next()

@@ -24,16 +24,20 @@ final class GradualRemoval: Sendable {
         // One file at a time, so that the space of others never waits.
         guard let size = Self.sizeToFree(of: file.descriptor.number), !isRunningJob.exchange(true, ordering: .relaxed)
         else { return false }
-        // The thread exits after this job.
-        WorkerThread(name: "raft-remove").schedule { [self] in
-            var size = size
-            while size > Self.step, (try? file.descriptor.resize(to: size - Self.step)) != nil {
-                size -= Self.step
-                pause()
+        do {
+            try Threads.startNow(name: "raft-remove") { [self] in
+                var size = size
+                while size > Self.step, (try? file.descriptor.resize(to: size - Self.step)) != nil {
+                    size -= Self.step
+                    pause()
+                }
+                isRunningJob.store(false, ordering: .relaxed)
             }
+            return true
+        } catch {
             isRunningJob.store(false, ordering: .relaxed)
+            return false
         }
-        return true
     }
 
     /// Returns the size of a file; nil if it is small, if the disk may need its space soon (rule D14), or if it can

@@ -40,19 +40,29 @@ package final class HostResolver: Sendable {
             return done(.failure(TransportError("too many lookups of host names are in progress")))
         }
         guard position == 1 else { return }
-        // The thread exits after this job.
-        WorkerThread(name: "raft-resolve").schedule { [self] in
-            let result = Result { () throws(TransportError) in try lookUp(host, port) }
-            for done in callers.withLock({ $0.removeValue(forKey: name) }) ?? [] { done(result) }
+        do {
+            try Threads.startNow(name: "raft-resolve") { [self] in
+                complete(name, with: Result { () throws(TransportError) in try lookUp(host, port) })
+            }
+        } catch {
+            complete(name, with: .failure(TransportError("the name \(host) was not looked up: \(error)")))
         }
+    }
+
+    private func complete(_ name: Name, with result: Result<[SocketAddress], TransportError>) {
+        for done in callers.withLock({ $0.removeValue(forKey: name) }) ?? [] { done(result) }
     }
 
     package static func systemLookUp(_ host: String, port: UInt16) throws(TransportError) -> [SocketAddress] {
         var hints = addrinfo()
         hints.ai_socktype = Platform.streamSocket
         var list: UnsafeMutablePointer<addrinfo>?
+        errno = 0
         let code = getaddrinfo(host, nil, &hints, &list)
         guard code == 0 else {
+            // The C library may call a name unknown that it could not ask for.
+            let error = SystemError.last()
+            if error.isOutOfDescriptors { throw TransportError("the name \(host) was not looked up: \(error)") }
             throw TransportError("the name \(host) is unknown: \(String(cString: gai_strerror(code)))")
         }
         defer { freeaddrinfo(list) }

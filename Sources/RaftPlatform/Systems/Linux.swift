@@ -121,9 +121,24 @@ package enum Platform: OperatingSystem {
     static var continuousClock: clockid_t { CLOCK_BOOTTIME }
     static var threadID: UInt { pthread_self() }
 
+    static var threadDirectory: String? {
+        guard let path = realpath("/proc/thread-self", nil) else { return nil }
+        defer { free(path) }
+        return String(cString: path)
+    }
+
     static func startThread(_ attributes: inout pthread_attr_t, argument: UnsafeMutableRawPointer) -> CInt {
         var thread = pthread_t()
         return pthread_create(&thread, &attributes, { Threads.run($0) }, argument)
+    }
+
+    static func raiseDefaultStackSize(to bytes: Int) {
+        guard limit(of: RLIMIT_STACK) < bytes, let setDefault = dlsym(nil, "pthread_setattr_default_np") else { return }
+        var attributes = pthread_attr_t()
+        pthread_attr_init(&attributes)
+        defer { pthread_attr_destroy(&attributes) }
+        pthread_attr_setstacksize(&attributes, bytes)
+        _ = unsafeBitCast(setDefault, to: (@convention(c) (UnsafePointer<pthread_attr_t>) -> CInt).self)(&attributes)
     }
 
     static func setThreadName(_ name: String) {

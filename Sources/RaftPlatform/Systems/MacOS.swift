@@ -96,6 +96,7 @@ package enum Platform: OperatingSystem {
     /// The clock of `mach_continuous_time`. Unlike Linux's clock of this name, it runs during sleep.
     static var continuousClock: clockid_t { CLOCK_MONOTONIC_RAW }
     static var threadID: UInt { UInt(bitPattern: pthread_self()) }
+    static var threadDirectory: String? { nil }
 
     static func startThread(_ attributes: inout pthread_attr_t, argument: UnsafeMutableRawPointer) -> CInt {
         // As on Linux. With the default of 512 KiB, a command could overflow the stack of only some members.
@@ -103,6 +104,9 @@ package enum Platform: OperatingSystem {
         var thread: pthread_t?
         return pthread_create(&thread, &attributes, { Threads.run($0) }, argument)
     }
+
+    /// Does nothing, because the default of macOS is fixed.
+    static func raiseDefaultStackSize(to bytes: Int) {}
 
     static func setThreadName(_ name: String) { pthread_setname_np(name) }
 

@@ -73,8 +73,12 @@ protocol OperatingSystem {
     static var continuousClock: clockid_t { get }
     /// A number that no other running thread has.
     static var threadID: UInt { get }
+    /// A path that exists as long as the calling thread counts against the limit of threads; nil if there is none.
+    static var threadDirectory: String? { get }
     /// Starts a thread that calls `Threads.run`. Returns 0 or the number of the error.
     static func startThread(_ attributes: inout pthread_attr_t, argument: UnsafeMutableRawPointer) -> CInt
+    /// Gives later threads of any library a stack of at least this size. A failure is ignored.
+    static func raiseDefaultStackSize(to bytes: Int)
     /// Sets the name of the calling thread that `ps`, debuggers and core dumps show.
     static func setThreadName(_ name: String)
     /// Prepares a condition variable for `wait`. Returns 0 or the number of the error.

@@ -28,8 +28,10 @@ package final class EventLoopEnvironment: RuntimeEnvironment {
     }
 
     /// Returns the environment that `context` asks for, or a new one.
-    static func make(for context: TransportContext) -> EventLoopEnvironment {
-        context.environment as? EventLoopEnvironment ?? EventLoopEnvironment()
+    static func make(for context: TransportContext) throws(TransportError) -> EventLoopEnvironment {
+        if let environment = context.environment as? EventLoopEnvironment { return environment }
+        do { try ResourceShortage.check(eventLoops: 1) } catch { throw TransportError("\(error)") }
+        return EventLoopEnvironment()
     }
 
     package func now() -> Instant { Instant(nanoseconds: MonotonicClock.nanoseconds()) }
