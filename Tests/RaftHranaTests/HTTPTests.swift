@@ -143,6 +143,41 @@ struct HTTPTests {
         }
     }
 
+    @Test("A repeated COMMIT for which there is no memory has an unknown outcome (W1)", arguments: [false, true])
+    func overloadedCommit(isBatonLast: Bool) async throws {
+        var limits = Limits()
+        limits.exemptBytes = 1000
+        limits.bufferedBytes = 1000
+        try await serve(limits: limits) { cluster, socket in
+            let baton = try #require(await cluster.leader.post([execute("BEGIN"), insert]).baton)
+            #expect(await cluster.leader.post([execute("COMMIT")], baton: baton).codes == [nil])
+            for (baton, code) in [("\"\(baton)\"", "OUTCOME_UNKNOWN"), ("null", "OVERLOADED")] {
+                let padding = String(repeating: " ", count: 100_000)
+                let fields = [#""baton" : \#(baton)"#, #""requests":[\#(padding)\#(execute("COMMIT"))]"#]
+                let body = "{" + (isBatonLast ? fields.reversed() : fields).joined(separator: ",") + "}"
+                let response = try await Client(of: socket, sending: post(body, Self.last)).received.get()
+                #expect(response.hasPrefix("HTTP/1.1 503"))
+                #expect(response.contains(code))
+            }
+            #expect(await cluster.count() == "1")
+        }
+    }
+
+    @Test("The baton of a transaction is found wherever a discarded body is split")
+    func batonSearch() {
+        var baton = Baton(key: .max)
+        for isInTransaction in [false, true] {
+            baton.state.hasLostTransaction = isInTransaction
+            let body = Array(pipeline([execute("COMMIT")], baton: baton.text).utf8)
+            for cut in body.indices {
+                var search = BatonSearch()
+                search.search(body[..<cut])
+                search.search(body[cut...])
+                #expect(search.hasFoundTransaction == isInTransaction)
+            }
+        }
+    }
+
     @Test("A client that has gone while it waits for the write lock writes nothing")
     func disconnect() async throws {
         var limits = Limits()

@@ -278,8 +278,9 @@ struct StreamTests {
 
     @Test(
         "A repeated request that has committed has an unknown outcome in each statement, also without a leader",
-        arguments: [["COMMIT"], ["RELEASE s"], ["UPDATE t SET b = 2", "COMMIT"]], [false, true])
-    func repeatedCommit(statements: [String], reachesLeader: Bool) async throws {
+        arguments: [["COMMIT"], ["RELEASE s"], ["UPDATE t SET b = 2", "COMMIT"]],
+        [nil, .unreachable, .overloaded, .tooLarge] as [RaftError.Code?])
+    func repeatedCommit(statements: [String], relayFailure: RaftError.Code?) async throws {
         var limits = Limits()
         limits.leaderTimeout = .zero
         try await Cluster.run(limits: limits) { cluster in
@@ -287,9 +288,7 @@ struct StreamTests {
             let request = statements.map { execute($0) }
             let first = await cluster.follower.post(request, baton: baton)
             #expect(first.codes == [String?](repeating: nil, count: request.count))
-            if !reachesLeader {
-                cluster.link.failure.withLock { $0 = RaftError(.unreachable, "", outcome: .rejected) }
-            }
+            cluster.link.failure.withLock { $0 = relayFailure.map { RaftError($0, "", outcome: .rejected) } }
             let second = await cluster.follower.post(request, baton: baton)
             #expect(second.codes == [String?](repeating: "OUTCOME_UNKNOWN", count: request.count))
             #expect(await cluster.count() == "1")

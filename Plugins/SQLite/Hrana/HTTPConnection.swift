@@ -27,6 +27,8 @@ final class HTTPConnection: ChannelDuplexHandler {
         let memory: MemoryBudget.Share
         var action: Action
         var body: [UInt8] = []
+        /// The search in a body for which there is no memory; nil for other requests.
+        var discarded: BatonSearch?
         /// Whether the connection closes after the response.
         var isLast = false
     }
@@ -117,7 +119,11 @@ final class HTTPConnection: ChannelDuplexHandler {
             }
         case .body(let bytes): append(bytes)
         case .end:
-            guard let exchange = incoming.take() else { return }
+            guard var exchange = incoming.take() else { return }
+            if exchange.discarded?.hasFoundTransaction == true {
+                // It may be a `COMMIT` that a proxy repeats. After `OVERLOADED`, a client runs the transaction again.
+                exchange.action = .reject(HranaError(unknownTransaction: "the gateway is out of memory for requests"))
+            }
             guard queue.count < limits.pipelinedRequests else { return abort(context) }
             hasLastRequest = exchange.isLast
             queue.append(exchange)
@@ -174,12 +180,16 @@ final class HTTPConnection: ChannelDuplexHandler {
         meter.addReceived(bytes: bytes.readableBytes)
         guard var exchange = incoming.take() else { return }
         defer { incoming = exchange }
+        exchange.discarded?.search(bytes.readableBytesView)
         guard case .run = exchange.action else { return }
         if exchange.body.count + bytes.readableBytes > limits.requestBytes {
             exchange.action = .reject(
                 HranaError(.requestTooLarge, "the request has more than \(limits.requestBytes) bytes: split it"))
         } else if !exchange.memory.reserve(bytes.readableBytes) {
             exchange.action = .reject(HranaError(.overloaded, "the gateway is out of memory for requests: retry"))
+            exchange.discarded = BatonSearch()
+            exchange.discarded?.search(exchange.body)
+            exchange.discarded?.search(bytes.readableBytesView)
         } else {
             return bytes.withUnsafeReadableBytes { exchange.body += $0 }
         }

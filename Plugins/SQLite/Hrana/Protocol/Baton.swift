@@ -17,6 +17,9 @@ struct Baton: Equatable {
 
     var isHeld: Bool { key != nil }
 
+    /// Whether the leader held an open transaction for it.
+    var hasHeldTransaction: Bool { isHeld && state.hasLostTransaction }
+
     var text: String {
         let fields = [
             key.map { String($0, radix: 16) } ?? "state", state.foreignKeys?.description ?? "unset",
@@ -40,6 +43,35 @@ extension Baton {
         state.hasLostTransaction = isLost
         state.lastRowID = lastRowID
         state.changes = changes
+    }
+}
+
+/// Looks for the baton of a transaction in a body that is discarded as it arrives, and so cannot be parsed.
+struct BatonSearch {
+    /// In a string, JSON escapes the second quote, so SQL and values do not match by accident.
+    private static let key = Array(#""baton""#.utf8)
+    /// More than the key, the longest baton, and any usual white space between them.
+    private static let overlap = 256
+
+    /// Whether the body so far has a baton with ``Baton/hasHeldTransaction``.
+    private(set) var hasFoundTransaction = false
+    /// The last bytes, because a baton may span two parts of the body.
+    private var tail: [UInt8] = []
+
+    /// Searches the next part of the body.
+    mutating func search(_ bytes: some Sequence<UInt8>) {
+        guard !hasFoundTransaction else { return }
+        let window = tail + bytes
+        tail = Array(window.suffix(Self.overlap))
+        let quote = UInt8(ascii: "\"")
+        for start in window.indices where window[start] == quote && window[start...].starts(with: Self.key) {
+            let rest = window[(start + Self.key.count)...].prefix(Self.overlap)
+            let parts = rest.split(separator: quote, maxSplits: 2, omittingEmptySubsequences: false)
+            if parts.count == 3, Baton(String(decoding: parts[1], as: UTF8.self))?.hasHeldTransaction == true {
+                hasFoundTransaction = true
+                return
+            }
+        }
     }
 }
 #endif

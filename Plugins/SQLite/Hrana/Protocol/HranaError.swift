@@ -37,7 +37,7 @@ struct HranaError: Error, Equatable {
             case .notFound: 404
             case .methodNotAllowed: 405
             case .requestTooLarge: 413
-            case .overloaded, .notReady, .notLeader: 503
+            case .overloaded, .notReady, .notLeader, .outcomeUnknown: 503
             default: 400
             }
         }
@@ -59,6 +59,11 @@ struct HranaError: Error, Equatable {
 
     /// Creates the error after which a client may retry. Drivers and ORMs recognise it by the start of its text.
     init(busy reason: String) { self.init(.busy, "database is locked: \(reason)") }
+
+    /// Creates the error for a request that a proxy may have repeated, after its first copy has committed.
+    init(unknownTransaction reason: String) {
+        self.init(.outcomeUnknown, "the transaction may or may not have committed: \(reason); check before you retry")
+    }
 
     init(_ error: SQLError) {
         let code: Code =

@@ -122,7 +122,7 @@ struct Request {
     ///
     /// If a proxy has repeated it, the first one may have committed. Only a leader that still holds the stream knows
     /// that it has not.
-    var mayRepeatCommit: Bool { baton?.isHeld == true && baton?.state.hasLostTransaction == true && mayCommit }
+    var mayRepeatCommit: Bool { baton?.hasHeldTransaction == true && mayCommit }
 
     /// Whether a statement may need the role `operate`. Only its stream knows the text of a stored one.
     var mayNeedOperator: Bool {

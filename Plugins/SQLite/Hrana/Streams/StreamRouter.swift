@@ -84,7 +84,10 @@ final class StreamRouter: Sendable {
                     if let baton = request.baton, baton.state.hasLostTransaction {
                         await closeStream(of: baton, on: id)
                     }
-                    let error = HranaError(.tooBig, "the request is too large to relay: \(error)")
+                    // The leader itself may have taken an earlier copy of it.
+                    let reason = "the request is too large to relay: \(error)"
+                    let error =
+                        request.mayRepeatCommit ? HranaError(unknownTransaction: reason) : HranaError(.tooBig, reason)
                     return await fail(request, with: error, memory: memory)
                 } catch  where error.code == .cancelled {
                     if let baton = request.baton {
@@ -97,7 +100,7 @@ final class StreamRouter: Sendable {
             }
             guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { break }
         } while .now < deadline
-        let outage = request.mayRepeatCommit ? Self.unknownTransaction(because: reason) : HranaError(busy: reason)
+        let outage = request.mayRepeatCommit ? HranaError(unknownTransaction: reason) : HranaError(busy: reason)
         return await fail(request, with: outage, memory: memory)
     }
 
@@ -141,16 +144,12 @@ final class StreamRouter: Sendable {
         guard baton.state.hasLostTransaction else { return nil }
         var stream = makeStream(baton.state)
         if request.mayRepeatCommit {
-            stream.outage = Self.unknownTransaction(because: Self.reasonForMissingStream)
+            stream.outage = HranaError(unknownTransaction: Self.reasonForMissingStream)
         }
         return stream
     }
 
     private static let reasonForMissingStream = "the stream has expired, its leader has changed, or its baton was used"
-
-    private static func unknownTransaction(because reason: String) -> HranaError {
-        HranaError(.outcomeUnknown, "the transaction may or may not have committed: \(reason); check before you retry")
-    }
 
     private func makeStream(_ state: ReplicatedConnection.State) -> Stream {
         Stream(
