@@ -27,8 +27,8 @@ comma := ,
 LONG_TESTS := 'isProving|hasSwitches|RuleCheck'
 SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests \
 	RaftctlTests RaftServiceTests
-# Of RaftServiceTests, the sanitizers run only the suites of the server for clients.
-SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient)
+# Of RaftServiceTests, the sanitizers run only the suites of the server for clients, and those of cancelled tasks.
+SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient|CancellationRace|TaskCancellation)
 # The thread sanitizer also runs the suites of plugins that have threads of their own.
 THREADED_PLUGIN_TESTS := ^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests|^RaftKeyValueTests.(StoreCheckpoint|CorruptFile)Tests
 FRESH = $(if $(SEEDS),--count $(SEEDS)) $(if $(FROM),--from $(FROM))

@@ -51,7 +51,9 @@ package struct Founders: Sendable {
     func bootstrap(_ raft: Raft<some StateMachine>, with supervisor: SupervisorRunner, named: [NodeID: String] = [:])
         async throws(RaftError) -> ClusterID
     {
-        let status = await raft.status()
+        let status = try await CancellableCall<RaftStatus>.run(ifCancelled: .cancelledWait) { call in
+            raft.status { call.complete(with: .success($0)) }
+        }
         let isFormed = !status.membership.isEmpty && status.pendingRestore == nil
         if isFormed { try Self.checkWereMembers(named.isEmpty ? members ?? [:] : named, of: status.membership) }
         guard named.isEmpty else {

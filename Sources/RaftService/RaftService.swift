@@ -145,7 +145,7 @@ public final class RaftService<Machine: StateMachine>: Service {
             return try await stop(.failed(error), willStop)
         }
         try await withThrowingTaskGroup(of: End?.self) { group in
-            group.addTask { .stopped(await self.raft.waitUntilStopped()) }
+            group.addTask { .stopped(await self.raft.waitUntilStoppedIgnoringCancellation()) }
             group.addTask {
                 // This throws if the task is cancelled, which also means that the node should stop.
                 try? await gracefulShutdown()

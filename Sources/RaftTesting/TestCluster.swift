@@ -182,6 +182,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     private func use<Value: Sendable>(
         _ body: @escaping @Sendable (Machine) throws -> Value
     ) async throws(RaftError) -> Result<Value, any Error> {
+        try RaftError.checkCancellation()
         let (machine, failure) = state.withLock { ($0.readable, $0.failure) }
         await delay()
         if let failure { throw failure }
@@ -212,7 +213,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public func propose(
         batch commands: [Machine.Command]
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
-        await propose(commands, requiredTerm: nil)
+        try await propose(commands, requiredTerm: nil)
     }
 
     /// Proposes a command once for each key. Keys expire as with the default options, and their number is not limited.
@@ -224,12 +225,13 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
 
     private func propose(
         _ commands: [Machine.Command], requiredTerm: Term?
-    ) async -> [Result<Machine.Output, RaftError>] {
-        await write { $0.propose(commands, requiredTerm: requiredTerm) }
+    ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
+        try await write { $0.propose(commands, requiredTerm: requiredTerm) }
     }
 
-    /// Waits for the write lock. Here it never expires, disk space is unlimited, and the wait cannot be cancelled.
+    /// Waits for the write lock. Here it never expires, and disk space is unlimited.
     public func acquireWriteLock(_ options: WriteLockOptions) async throws(RaftError) -> WriteLock<Machine> {
+        try RaftError.checkCancellation()
         let ticket = WriteLockTicket(options)
         let earlier = try state.withLock { state throws(RaftError) in
             if let failure = state.failure, failure.outcome == .rejected { throw failure }
@@ -238,7 +240,12 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
             defer { state.lockTickets.append(ticket) }
             return state.lockTickets
         }
-        for other in earlier { _ = await other.waitUntilEnded() }
+        do throws(RaftError) {
+            for other in earlier { try await other.waitUntilEndedUnlessCancelled() }
+        } catch {
+            ticket.release()
+            throw error
+        }
         if let failure = ticket.failure { throw failure }
         let limit = RaftOptions().maximumCommandBytes
         return WriteLock(ticket, availableBytes: .max, maximumCommandBytes: limit) { [self] command, _ in
@@ -251,9 +258,18 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// Runs `body` as soon as the write lock is free.
     private func write<Value: Sendable>(
         _ body: @escaping @Sendable (inout TestClusterState<Machine>) -> Value
-    ) async -> Value {
+    ) async throws(RaftError) -> Value {
+        try RaftError.checkCancellation()
         while true {
-            while let holder = state.withLock({ $0.lockHolder }) { _ = await holder.waitUntilEnded() }
+            do throws(RaftError) {
+                while let holder = state.withLock({ $0.lockHolder }) {
+                    try await holder.waitUntilEndedUnlessCancelled()
+                }
+            } catch {
+                // As in a node, the command continues without its caller (rule W13).
+                Task { _ = try? await write(body) }
+                throw .cancelledAfterSending
+            }
             if let value = await run({ $0.lockHolder == nil ? Optional(body(&$0)) : nil }) { return value }
         }
     }

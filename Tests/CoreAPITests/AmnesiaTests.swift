@@ -172,7 +172,7 @@ struct MemoryAmnesiaTests {
         }
         await again.shutdown()
         let amnesiac = try await start(3, old, on: network)
-        let end = await amnesiac.waitUntilStopped()
+        let end = try await amnesiac.waitUntilStopped()
         #expect(end?.code == .amnesiac)
         #expect(end?.message.contains("which this node had acknowledged") == true, "\(end?.message ?? "")")
         try await write(7, through: Array(nodes[..<2]))

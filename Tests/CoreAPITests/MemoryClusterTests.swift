@@ -74,6 +74,13 @@ struct MemoryClusterTests {
         let first = try #require(cluster.nodes[1])
         let members = MemoryCluster.addresses(of: [1, 2, 3])
         let call = Task { try await first.bootstrap(members) }
+        let isSubmitted = await eventually {
+            // The callback runs on the driver's queue.
+            await withCheckedContinuation { done in
+                first.status { _ in done.resume(returning: first.driver.load.bootstraps == 1) }
+            }
+        }
+        #expect(isSubmitted)
         call.cancel()
         let error = await #expect(throws: RaftError.self) { try await call.value }
         #expect(error?.outcome == .unknown)

@@ -50,7 +50,9 @@ struct RestoredVolumeTests {
     private func member(_ id: NodeID) async throws -> Member { try #require(await cluster.nodes[id]?.status().member) }
 
     /// Waits until a node has stopped itself, and returns the code of its error.
-    private func failure(of id: NodeID) async -> RaftError.Code? { await cluster.nodes[id]?.waitUntilStopped()?.code }
+    private func failure(of id: NodeID) async -> RaftError.Code? {
+        try? await cluster.nodes[id]?.waitUntilStopped()?.code
+    }
 
     @Test("Cold copies of all nodes keep their quorum, although two of them find their later runs (M10)", .slow)
     func coldCopies() async throws {

@@ -56,7 +56,7 @@ struct ShutdownTests {
             Log(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()),
             tracer: RaftTracer(sink: sink, level: .notice))
         async let shutdown: Void = node.shutdown()
-        #expect(await node.waitUntilStopped() == nil)
+        #expect(try await node.waitUntilStopped() == nil)
         #expect(sink.written.contains(.nodeStopped))
         await shutdown
     }
@@ -78,7 +78,7 @@ struct ShutdownTests {
         #expect(transport.shutdowns == 1)
         // The node has ended, and a later call returns at once.
         await node.shutdown()
-        #expect(await node.waitUntilStopped() == nil)
+        #expect(try await node.waitUntilStopped() == nil)
         #expect(transport.shutdowns == 1)
     }
 }

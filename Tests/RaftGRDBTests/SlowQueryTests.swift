@@ -46,7 +46,8 @@ struct SlowQueryTests {
             task.cancel()
             #expect(await #expect(throws: RaftError.self) { try await task.value }?.code == .cancelled)
         }
-        #expect(machine.health.problems.isEmpty)
+        // A cancelled call does not wait for its query to stop (W13).
+        #expect(await eventually { machine.health.problems.isEmpty })
         #expect(try await raft.query("SELECT 1").rows == [[1]])
         await raft.shutdown()
         #expect(machine.metrics.filter { $0.name.hasPrefix("sqlite_slow") }.map(\.value) == [4, 1])

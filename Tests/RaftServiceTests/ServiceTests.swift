@@ -23,7 +23,7 @@ struct ServiceTests {
         await notes.expect(["\(term)"])
         try await nodes[0].running.stop()
         #expect(nodes[0].events.events(of: .transferCompleted).first?.message.contains("was transferred to") == true)
-        #expect(await nodes[0].raft.waitUntilStopped() == nil)
+        #expect(try await nodes[0].raft.waitUntilStopped() == nil)
         await notes.expect(["\(term)", "\(term.next)"])
         #expect(try await nodes[1].raft.propose(5) == 5)
         // The work of the first node has outlived its node without an error.
@@ -66,7 +66,7 @@ struct ServiceTests {
             : RaftService(raft, bootstrap: [0: "memory:0", 1: "memory:1"])
         let error = await #expect(throws: (any Error).self) { try await service.run() }
         #expect("\(error as Any)".contains(inAddress ? "TLS" : "ids start at 1"))
-        #expect(await raft.waitUntilStopped() == nil)
+        #expect(try await raft.waitUntilStopped() == nil)
     }
 
     @Test("The service throws the reason when the node stops itself (D2)")
@@ -75,7 +75,7 @@ struct ServiceTests {
         try await node.raft.wait(for: .role(.leader))
         #expect(rename(directory.path + "/1", directory.path + "/moved") == 0)
         let error = await #expect(throws: RaftError.self) { try await node.running.task.value }
-        let reason = await node.raft.waitUntilStopped()
+        let reason = try await node.raft.waitUntilStopped()
         #expect(error != nil && error == reason)
     }
 

@@ -530,7 +530,13 @@ struct VerifyTests {
         let trio = try await Trio { _ in StoredList() }
         try await withThrowingDiscardingTaskGroup { group in
             for node in trio.nodes.values {
-                group.addTask { while !Task.isCancelled { _ = try await node.propose(batch: [1, 2, 3]) } }
+                group.addTask {
+                    do throws(RaftError) {
+                        while true { _ = try await node.propose(batch: [1, 2, 3]) }
+                    } catch {
+                        guard error.code == .cancelled else { throw error }
+                    }
+                }
             }
             defer { group.cancelAll() }
             var digests: Set<UInt64?> = []

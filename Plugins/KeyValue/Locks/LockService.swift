@@ -1,4 +1,5 @@
 public import Logging
+import RaftCore
 public import ServiceLifecycle
 
 extension KeyValueStore {
@@ -51,7 +52,7 @@ private struct LockService: Service {
             do {
                 return try await hold(logger)
             } catch {
-                if isEnding, error is CancellationError { return }
+                if isEnding, error is CancellationError || (error as? RaftError)?.code == .cancelled { return }
                 logger.warning("the work under a lock has stopped", metadata: ["error": "\(error)"])
             }
             try? await cancelWhenGracefulShutdown { try await store.clock.sleepUntil(store.clock.now() + pause) }

@@ -225,12 +225,6 @@ public final class RaftClient: Sendable {
     }
 }
 
-extension RaftError {
-    package static var cancelledBeforeSending: RaftError {
-        RaftError(.cancelled, "the call was cancelled before anything was sent", outcome: .rejected)
-    }
-}
-
 /// A flag that is set when a task is cancelled.
 private final class CancellationFlag: Sendable {
     private let flag = Atomic<Bool>(false)

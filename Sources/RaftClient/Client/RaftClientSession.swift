@@ -44,12 +44,17 @@ public final class RaftClientSession: Replicated {
 
     /// Proposes several encoded commands. Each is applied exactly once, in the given order. After a command that is
     /// rejected or whose outcome is unknown, the others are not sent.
+    ///
+    /// - Throws: `RaftError` of code `cancelled`, with the outcome *unknown* unless no command was sent.
     public func propose(batch commands: [[UInt8]]) async throws(RaftError) -> [Result<[UInt8], RaftError>] {
         var outcomes: [Result<[UInt8], RaftError>] = []
         for command in commands {
             do throws(RaftError) {
                 outcomes.append(.success(try await propose(command)))
             } catch {
+                if Task.isCancelled, error.code == .cancelled {
+                    throw outcomes.isEmpty ? error : .cancelledAfterSending
+                }
                 outcomes.append(.failure(error))
                 guard error.outcome != .committed else { continue }
                 while outcomes.count < commands.count { outcomes.append(.failure(error.forRestOfBatch)) }
@@ -129,9 +134,7 @@ public final class RaftClientSession: Replicated {
             if let known { return known }
             if isFirst() { return try await open(until: end) }
             await waitForOpening(until: end)
-            guard !Task.isCancelled else {
-                throw RaftError(.cancelled, "the call was cancelled before anything was sent")
-            }
+            try RaftError.checkCancellation()
             guard ContinuousClock.now < end else {
                 let message = "no session was opened within \(client.options.timeout)"
                 throw RaftError(.timedOut, message)

@@ -7,8 +7,8 @@ extension Raft {
     /// Adds, promotes, demotes and removes members in one change (§6). Returns when the new configuration is committed.
     ///
     /// New voters catch up first. Only the leader accepts changes, one at a time. If it loses leadership, the next
-    /// leader completes a change that was already appended. Cancelling the task cancels the change only if it has not
-    /// been appended.
+    /// leader completes a change that was already appended. If the task is cancelled, the call throws at once with
+    /// the outcome *unknown*, and the change is cancelled unless it has been appended.
     ///
     /// ```swift
     /// try await raft.change([.add(4, addresses: ["unix:counter/4.sock"]), .remove(1)])
@@ -25,7 +25,26 @@ extension Raft {
         _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil
     ) async throws(RaftError) -> LoggedMembership {
         let request = ChangeRequest(changes, expected: expected)
-        return try await submitUnlessCancelled { .change(request, trace: callerTrace, $0) }
+        return try await submit { .change(request, trace: callerTrace, $0) }
+    }
+
+    /// Changes the membership, and reports what became of the change even if the task is cancelled.
+    ///
+    /// Cancellation still cancels a change that has not been appended.
+    package func changeAwaitingOutcome(
+        _ changes: [MembershipChange], ifMembershipIs expected: LogID?
+    ) async throws(RaftError) -> LoggedMembership {
+        let request = ChangeRequest(changes, expected: expected)
+        let id = CallID(rawValue: host.mailbox.makeID())
+        return try await withTaskCancellationHandler {
+            await withCheckedContinuation { continuation in
+                driver.submit(.change(request, trace: callerTrace) { continuation.resume(returning: $0) }, as: id)
+                // The handler of a task that was cancelled before has run already.
+                if Task.isCancelled { giveUp(id) }
+            }
+        } onCancel: {
+            giveUp(id)
+        }.get()
     }
 
     // MARK: Autopilot
@@ -59,9 +78,7 @@ extension Raft {
     /// - Throws: `RaftError`: `transferFailed` with the reason, or `notLeader`.
     @discardableResult
     public func transferLeadership(to target: NodeID? = nil) async throws(RaftError) -> NodeID {
-        try await withCheckedContinuation { continuation in
-            driver.submit(.transfer(to: target, givesUp: false) { continuation.resume(returning: $0) })
-        }.get()
+        try await submit { .transfer(to: target, givesUp: false, $0) }
     }
 
     /// Tells the cluster that this node will shut down soon, so that no leader transfers leadership to it (rule T3).
@@ -77,8 +94,6 @@ extension Raft {
     ///   `notLeader`.
     @discardableResult
     public func stepDown() async throws(RaftError) -> NodeID {
-        try await withCheckedContinuation { continuation in
-            driver.submit(.transfer(to: nil, givesUp: true) { continuation.resume(returning: $0) })
-        }.get()
+        try await submit { .transfer(to: nil, givesUp: true, $0) }
     }
 }

@@ -8,8 +8,10 @@ extension Raft: Replicated {
     ///
     /// You can call this on any member. A member that does not lead forwards the command to the leader, and returns
     /// when its own state machine has applied it (rules W6, W7). A leader that loses its leadership does the same if
-    /// the next leader does not have the command (rule W2). Cancelling the task does not cancel the call, because the
-    /// command is already being replicated.
+    /// the next leader does not have the command (rule W2).
+    ///
+    /// If the task is cancelled, the call throws `cancelled` at once. A command that was already submitted continues,
+    /// so its outcome is *unknown* (rule W13).
     ///
     /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may still be applied (rule W1).
     public func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
@@ -39,21 +41,13 @@ extension Raft: Replicated {
         _ payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext? = nil
     ) async throws(RaftError) -> Machine.Output {
         do {
-            #if DEBUG
-            return try await withCheckedThrowingContinuation {
-                host.mailbox.post(
-                    proposal: TaskProposal(
-                        payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace,
-                        continuation: $0))
+            let proposal = TaskProposal<Machine.Output>(
+                payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
+            return try await withTaskCancellationHandler {
+                try await withUnsafeThrowingContinuation { proposal.post(to: host.mailbox, resuming: $0) }
+            } onCancel: {
+                proposal.detachCaller()
             }
-            #else
-            return try await withUnsafeThrowingContinuation {
-                host.mailbox.post(
-                    proposal: TaskProposal(
-                        payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace,
-                        continuation: $0))
-            }
-            #endif
         } catch {
             return try await proposeWhenFormed(
                 payload, traits: traits, requiredTerm: requiredTerm, trace: trace, after: error)
@@ -78,14 +72,14 @@ extension Raft: Replicated {
         let (payload, traits) = try encode(command)
         return try await traced(.propose) { trace throws(RaftError) in
             while true {
-                let result = await withCheckedContinuation { continuation in
-                    propose(encoded: payload, traits: traits, as: .key(key), trace: trace) {
-                        continuation.resume(returning: $0)
+                do throws(RaftError) {
+                    return try await CancellableCall<Machine.Output>.run(ifCancelled: .cancelledAfterSending) { call in
+                        propose(encoded: payload, traits: traits, as: .key(key), trace: trace) {
+                            call.complete(with: $0.map(\.output))
+                        }
                     }
-                }
-                switch result {
-                case .success(let (output, _)): return output
-                case .failure(let error): try await waitForFormation(after: error)
+                } catch {
+                    try await waitForFormation(after: error)
                 }
             }
         }
@@ -100,7 +94,8 @@ extension Raft: Replicated {
     /// *overloaded*. No command after a rejected one is applied.
     ///
     /// - Returns: An outcome for each command, in order.
-    /// - Throws: `RaftError` if a command cannot be encoded or is too large. In that case nothing was proposed.
+    /// - Throws: `RaftError` if a command cannot be encoded or is too large. In that case nothing was proposed. If the
+    ///   task is cancelled, `cancelled`, whose outcome holds for all commands (rule W13).
     public func propose(
         batch commands: [Machine.Command]
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
@@ -121,17 +116,18 @@ extension Raft: Replicated {
         var payloads: [(payload: [UInt8], traits: CommandTraits)] = []
         payloads.reserveCapacity(commands.count)
         for position in commands.indices { payloads.append(try encode(commands[position])) }
-        if release.hasHeavyCommands { return await proposeOneByOne(payloads, requiredTerm: requiredTerm) }
+        if release.hasHeavyCommands { return try await proposeOneByOne(payloads, requiredTerm: requiredTerm) }
         func failure(_ outcomes: [Result<Machine.Output, RaftError>]) -> String? {
             for case .failure(let error) in outcomes { return error.reasonForSpan }
             return nil
         }
         return try await traced(.propose, failure: failure) { trace throws(RaftError) in
             var proposals: [GroupedProposal<Machine.Output>] = []
-            let outputs = UnsafeMutablePointer<Machine.Output>.allocate(capacity: payloads.count)
-            defer { outputs.deallocate() }
-            await withCheckedContinuation { continuation in
-                let group = ProposalGroup(count: payloads.count) { continuation.resume() }
+            try await CancellableCall<Void>.run(ifCancelled: .cancelledAfterSending) { call in
+                let outputs = UnsafeMutablePointer<Machine.Output>.allocate(capacity: payloads.count)
+                let group = ProposalGroup(count: payloads.count, outputs: UnsafeMutableRawPointer(outputs)) {
+                    call.complete(with: .success(()))
+                }
                 // A command also needs the versions of those before it, so that a rejection leaves no gap (rule C9).
                 var version = 1
                 for (payload, var traits) in payloads {
@@ -154,7 +150,7 @@ extension Raft: Replicated {
                     }
                     outcomes.append(.failure(error))
                 } else {
-                    outcomes.append(.success((outputs + position).move()))
+                    outcomes.append(.success(proposals[position].takeOutput()))
                 }
             }
             return outcomes
@@ -165,7 +161,7 @@ extension Raft: Replicated {
     @inline(never)
     private func proposeOneByOne(
         _ commands: [(payload: [UInt8], traits: CommandTraits)], requiredTerm: Term?
-    ) async -> [Result<Machine.Output, RaftError>] {
+    ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
         var outcomes: [Result<Machine.Output, RaftError>] = []
         for (payload, traits) in commands {
             do throws(RaftError) {
@@ -174,6 +170,9 @@ extension Raft: Replicated {
                 }
                 outcomes.append(.success(output))
             } catch {
+                if Task.isCancelled, error.code == .cancelled {
+                    throw outcomes.isEmpty ? error : .cancelledAfterSending
+                }
                 outcomes.append(.failure(error))
                 guard error.outcome != .committed else { continue }
                 return outcomes + repeatElement(.failure(error.forRestOfBatch), count: commands.count - outcomes.count)
@@ -186,7 +185,12 @@ extension Raft: Replicated {
     private func proposeWhenFormed(
         batch commands: [Machine.Command], requiredTerm: Term?, after rejection: RaftError
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
-        do { try await waitForFormation(after: rejection) } catch { return commands.map { _ in .failure(error) } }
+        do {
+            try await waitForFormation(after: rejection)
+        } catch {
+            if error.code == .cancelled { throw error }
+            return commands.map { _ in .failure(error) }
+        }
         return try await propose(batch: commands, requiredTerm: requiredTerm)
     }
 

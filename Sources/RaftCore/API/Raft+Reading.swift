@@ -11,8 +11,8 @@ extension Raft {
     /// - Parameter guarantee: how fresh the state must be. By default it reflects every previously acknowledged
     ///   command.
     /// - Throws: `RaftError`: `unconfirmed` when no leader has answered in time; `tooStale` when the node's state is
-    ///   older than allowed; `refused` when the state machine refuses the query; `cancelled` when the task was
-    ///   cancelled, and the query has stopped (``QueryCancellation``).
+    ///   older than allowed; `refused` when the state machine refuses the query; `cancelled` when the task is
+    ///   cancelled, which also asks a running query to stop (``QueryCancellation``).
     public func query(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
     ) async throws(RaftError) -> Machine.Answer {
@@ -76,12 +76,16 @@ extension Raft {
     ) async throws(RaftError) -> Value {
         try await traced(.read) { trace throws(RaftError) in
             while true {
-                let result: Result<Value, RaftError> = await withCheckedContinuation { continuation in
-                    read(guarantee, trace: trace) { continuation.resume(returning: $0.map(body)) }
-                }
-                switch result {
-                case .success(let value): return value
-                case .failure(let error): try await waitForFormation(after: error)
+                do throws(RaftError) {
+                    return try await CancellableCall<Value>.run(ifCancelled: .cancelledWait) { call in
+                        read(guarantee, trace: trace) { result in
+                            // Nobody would get the result, and a reader's thread is scarce.
+                            guard !call.isCancelled else { return call.complete(with: .failure(.cancelledWait)) }
+                            call.complete(with: result.map(body))
+                        }
+                    }
+                } catch {
+                    try await waitForFormation(after: error)
                 }
             }
         }

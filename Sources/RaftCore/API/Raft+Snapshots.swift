@@ -27,9 +27,7 @@ extension Raft {
     package func takeSnapshot(
         compacting: Bool, notAfter: LogIndex? = nil
     ) async throws(RaftError) -> (snapshot: Snapshot, purged: LogIndex) {
-        try await withCheckedContinuation { continuation in
-            driver.submit(.snapshot(compacts: compacting, notAfter: notAfter) { continuation.resume(returning: $0) })
-        }.get()
+        try await submit { .snapshot(compacts: compacting, notAfter: notAfter, $0) }
     }
 
     /// Opens the body of a snapshot that this node has, for a backup.

@@ -15,7 +15,9 @@ extension Raft: RaftNode {
     }
 
     public func logTime() async throws(RaftError) -> Duration {
-        try await withCheckedContinuation { continuation in logTime { continuation.resume(returning: $0) } }.get()
+        try await CancellableCall<Duration>.run(ifCancelled: .cancelledWait) { call in
+            logTime { call.complete(with: $0) }
+        }
     }
 
     /// Callback variant of ``logTime()``. The callback runs on the driver's queue and must not block.
@@ -103,6 +105,7 @@ extension Raft: RaftNode {
     public func wait(for condition: RaftCondition, atMost timeout: Duration? = nil) async throws(RaftError)
         -> RaftStatus
     {
+        if Task.isCancelled { throw RaftError(.cancelled, "the wait for \(condition) was cancelled") }
         let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self, bufferingPolicy: .bufferingNewest(1))
         subscribe(continuation) { .status($0) }
         let serialQueue = host.environment.driverQueue

@@ -14,6 +14,9 @@ import Synchronization
 ///
 /// It is safe to call from any task. Every call completes, with a value or with a `RaftError` that says what happened.
 /// Every member accepts commands and reads. Only the leader changes the membership.
+///
+/// A call that waits for the cluster throws `cancelled` as soon as its task is cancelled. That only detaches the
+/// caller: a command that was already submitted continues, and its outcome is *unknown* (rule W13).
 public final class Raft<Machine: StateMachine>: Sendable {
     package let driver: Driver
     package let host: NodeHost
@@ -182,29 +185,31 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// - Throws: `RaftError` of code `formation`, with one line that names the node that prevents it.
     @discardableResult
     public func bootstrap(_ members: [NodeID: String]) async throws(RaftError) -> ClusterID {
+        try RaftError.checkCancellation()
         expectFormation()
         do {
-            return try await submitUnlessCancelled { .bootstrap(members.mapValues { [$0] }, $0) }
+            return try await submit { .bootstrap(members.mapValues { [$0] }, $0) }
         } catch {
             if !Task.isCancelled { formation.setDeadline(nil) }
             throw error
         }
     }
 
-    /// Submits a call to the driver, and tells it when the task is cancelled. The engine decides what is cancelled.
-    func submitUnlessCancelled<Value: Sendable>(
-        _ call: (@escaping @Sendable (Result<Value, RaftError>) -> Void) -> AdminCall
+    /// Submits a call to the driver. If the task is cancelled, throws at once, and cancels what still can be.
+    func submit<Value: Sendable>(
+        _ makeCall: (@escaping AdminCall.Completion<Value>) -> AdminCall
     ) async throws(RaftError) -> Value {
         let id = CallID(rawValue: host.mailbox.makeID())
-        return try await withTaskCancellationHandler {
-            await withCheckedContinuation { continuation in
-                driver.submit(call { continuation.resume(returning: $0) }, as: id)
-                // The handler of a task that was cancelled before has run already.
-                if Task.isCancelled { giveUp(id) }
+        do {
+            return try await CancellableCall<Value>.run(ifCancelled: .cancelledAfterSending) { call in
+                driver.submit(makeCall { call.complete(with: $0) }, as: id)
             }
-        } onCancel: {
-            giveUp(id)
-        }.get()
+        } catch {
+            if error == .cancelledAfterSending {
+                giveUp(id)
+            }
+            throw error
+        }
     }
 
     /// Callback variant of ``bootstrap(_:)``, for the simulator, which has no tasks. The callback runs on the
@@ -241,11 +246,18 @@ public final class Raft<Machine: StateMachine>: Sendable {
     // MARK: The end
 
     /// Waits until the node has stopped, and returns the error that stopped it, or nil after a shutdown.
-    public func waitUntilStopped() async -> RaftError? { await termination.wait() }
+    ///
+    /// - Throws: `RaftError` of code `cancelled` if the task is cancelled. The node keeps running.
+    public func waitUntilStopped() async throws(RaftError) -> RaftError? { try await termination.waitUnlessCancelled() }
+
+    /// Waits as ``waitUntilStopped()`` does, even if the task is cancelled. A shutdown must not return before its node
+    /// has closed its files.
+    package func waitUntilStoppedIgnoringCancellation() async -> RaftError? { await termination.wait() }
 
     /// Shuts the node down: pending calls fail as rejected or unknown, and connections and files are closed.
     ///
     /// Takes a few seconds at most, even if a disk hangs (rule D5). Further calls wait for the first one to complete.
+    /// It also works in a task that is cancelled.
     public func shutdown() async {
         guard !isShuttingDown.exchange(true, ordering: .relaxed) else {
             _ = await shutdownEnd.wait()

@@ -48,9 +48,9 @@ extension Raft {
         // A deposed leader that does not know it yet may lack acknowledged writes (rule R1), and a node that has not
         // caught up may have nothing (rule R8).
         do throws(RaftError) {
-            try await withCheckedContinuation { continuation in
-                read(guarantee, trace: nil) { continuation.resume(returning: $0.map { _ in }) }
-            }.get()
+            try await CancellableCall<Void>.run(ifCancelled: .cancelledWait) { call in
+                read(guarantee, trace: nil) { call.complete(with: $0.map { _ in }) }
+            }
         } catch {
             // The snapshot fails too after a halt, and its error says more.
             guard guarantee == .stale, error.code == .halted else { throw error }
@@ -70,9 +70,9 @@ extension Raft {
     package func openBackup() async throws(RaftError) -> RaftBackup {
         // A halted state machine takes no snapshot, but may still have the state before its entry (rule C11).
         if await status().halt != nil || isStored {
-            let body = try await withCheckedContinuation { continuation in
-                streamState { continuation.resume(returning: $0) }
-            }.get()
+            let body = try await CancellableCall<StreamedBackup>.run(ifCancelled: .cancelledWait) { call in
+                streamState { call.complete(with: $0) }
+            }
             return makeBackup(of: body.snapshot, body: .stream(body))
         }
         let slot = try BackupSlot(in: openBackups)

@@ -88,7 +88,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let sessionExpired = Code(.sessionExpired)
         /// The call timed out.
         public static let timedOut = Code(.timedOut)
-        /// The calling task was cancelled.
+        /// The calling task was cancelled. The outcome is *unknown* if its command was already submitted (rule W13).
         public static let cancelled = Code(.cancelled)
 
         // MARK: The outcome is not known

@@ -2,6 +2,9 @@
 ///
 /// Write code that uses a state machine against this protocol, and it works in all three places. It need not know which
 /// node leads.
+///
+/// Each call throws `cancelled` as soon as its task is cancelled. A command that was already submitted continues, and
+/// its outcome is *unknown* (rule W13).
 public protocol Replicated<Machine>: Sendable {
     associatedtype Machine: StateMachineCodec
 
@@ -26,7 +29,8 @@ public protocol Replicated<Machine>: Sendable {
     /// rejected one is applied.
     ///
     /// - Returns: an outcome for each command, in order.
-    /// - Throws: `RaftError` if nothing was proposed, for example because a command cannot be encoded.
+    /// - Throws: `RaftError` if nothing was proposed, for example because a command cannot be encoded. If the task is
+    ///   cancelled, `cancelled`, with the outcome *unknown* unless no command was submitted.
     func propose(batch commands: [Machine.Command]) async throws(RaftError) -> [Result<Machine.Output, RaftError>]
 
     /// Returns the state machine's answer to `query`, from a state that is as fresh as `guarantee` requires.

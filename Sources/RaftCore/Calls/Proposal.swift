@@ -6,7 +6,7 @@ import Synchronization
 /// (rule W1).
 package class Proposal: @unchecked Sendable {
     // Unchecked, because only the driver's queue uses `sessionEntry`. The other properties are immutable, and
-    // subclasses hold nothing but an immutable completion.
+    // each subclass says why its own are safe.
     package let payload: [UInt8]
     let traits: CommandTraits
     /// The version of the state machine that the command needs (rule C9).
@@ -103,26 +103,40 @@ package class TypedProposal<Output: Sendable>: Proposal, @unchecked Sendable {
     package func succeed(_ output: Output, at index: LogIndex) { preconditionFailure("implemented by subclasses") }
 }
 
-/// A proposal that resumes a task.
-package final class TaskProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
-    // Unchecked as its superclass is: the continuation is immutable and Sendable.
-    #if DEBUG
-    package typealias Continuation = CheckedContinuation<Output, any Error>
-    #else
-    package typealias Continuation = UnsafeContinuation<Output, any Error>
-    #endif
-    private let continuation: Continuation
+/// A proposal that resumes a task, unless that was cancelled (rule W13).
+///
+/// It does the work of a `CancellableCall` itself, which saves the path of a write an allocation.
+final class TaskProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
+    // Unchecked, because the task sets `continuation` before `caller` says that it waits, and only the one thread that
+    // `caller` chooses reads it afterwards.
+    private let caller = CallerState()
+    @exclusivity(unchecked) private var continuation: UnsafeContinuation<Output, any Error>?
 
-    package init(
-        payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext?,
-        continuation: Continuation
-    ) {
+    /// Posts the proposal for a task that waits. If that is already cancelled, resumes it instead.
+    func post(to mailbox: Mailbox, resuming continuation: UnsafeContinuation<Output, any Error>) {
         self.continuation = continuation
-        super.init(payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
+        guard caller.beginWaiting() else { return continuation.resume(throwing: RaftError.cancelledBeforeSending) }
+        mailbox.post(proposal: self)
     }
 
-    package override func succeed(_ output: Output, at index: LogIndex) { continuation.resume(returning: output) }
-    package override func fail(_ error: RaftError) { continuation.resume(throwing: error) }
+    /// Resumes the task at once, because it was cancelled. The proposal itself continues.
+    func detachCaller() {
+        if caller.cancel() {
+            continuation?.resume(throwing: RaftError.cancelledAfterSending)
+        }
+    }
+
+    override func succeed(_ output: Output, at index: LogIndex) {
+        if caller.complete() {
+            continuation.unsafelyUnwrapped.resume(returning: output)
+        }
+    }
+
+    override func fail(_ error: RaftError) {
+        if caller.complete() {
+            continuation?.resume(throwing: error)
+        }
+    }
 }
 
 /// A proposal that calls a closure with the output and the log index of its command, on the queue where they became
@@ -147,17 +161,26 @@ package final class CallbackProposal<Output: Sendable>: TypedProposal<Output>, @
     package override func fail(_ error: RaftError) { completion(.failure(error)) }
 }
 
-/// A counter of commands that were proposed together and have not completed.
+/// A counter of commands that were proposed together and have not completed, and the owner of their outputs' memory.
+///
+/// Each of its proposals retains it, so that memory outlives a caller that was cancelled (rule W13).
 package final class ProposalGroup: Sendable {
     private let left: Atomic<Int>
     private let completion: @Sendable () -> Void
+    /// Only `deinit` uses this pointer.
+    nonisolated(unsafe) private let outputs: UnsafeMutableRawPointer?
 
-    /// - Parameter completion: called once, when all commands have completed; immediately if `count` is 0.
-    package init(count: Int, completion: @escaping @Sendable () -> Void) {
+    /// - Parameters:
+    ///   - outputs: Memory that the group deallocates.
+    ///   - completion: called once, when all commands have completed; immediately if `count` is 0.
+    package init(count: Int, outputs: UnsafeMutableRawPointer? = nil, completion: @escaping @Sendable () -> Void) {
         left = Atomic(count)
+        self.outputs = outputs
         self.completion = completion
         if count == 0 { completion() }
     }
+
+    deinit { outputs?.deallocate() }
 
     func endOne() {
         if left.wrappingSubtract(1, ordering: .acquiringAndReleasing).newValue == 0 { completion() }
@@ -173,10 +196,12 @@ package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @u
     /// The memory that gets the output. A property of a type such as `Result<Output, RaftError>` would be looked up at
     /// run time three times for each command.
     private let output: UnsafeMutablePointer<Output>
-    /// The reason why the proposal has failed. If it has completed without one, `output` is initialised.
+    /// Whether `output` is initialised.
+    @exclusivity(unchecked) private var hasOutput = false
+    /// The reason why the proposal has failed. If it has completed without one, it has an output.
     @exclusivity(unchecked) package private(set) var error: RaftError?
 
-    /// - Parameter output: Memory without a value, which must stay until the proposal has completed.
+    /// - Parameter output: Memory without a value, which must stay as long as `group`.
     package init(
         payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext?, group: ProposalGroup,
         output: UnsafeMutablePointer<Output>
@@ -186,8 +211,23 @@ package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @u
         super.init(payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
     }
 
+    deinit {
+        // The caller was cancelled, and has not taken the output.
+        if hasOutput {
+            output.deinitialize(count: 1)
+        }
+    }
+
+    /// Removes and returns the output. Call it once, after the whole group has completed.
+    func takeOutput() -> Output {
+        assert(hasOutput)
+        hasOutput = false
+        return output.move()
+    }
+
     package override func succeed(_ output: Output, at index: LogIndex) {
         self.output.initialize(to: output)
+        hasOutput = true
         group.endOne()
     }
 

@@ -21,11 +21,11 @@ extension Raft {
 
     /// Appends an entry without a command on the leader, and returns its index when this node has applied it.
     func append(_ request: SessionRequest) async throws(RaftError) -> LogIndex {
-        try await withCheckedContinuation { continuation in
+        try await CancellableCall<LogIndex>.run(ifCancelled: .cancelledAfterSending) { call in
             host.mailbox.post(
                 proposal: CallbackProposal<Void>(payload: [], session: request, trace: callerTrace, isRemote: true) {
-                    continuation.resume(returning: $0.map(\.index))
+                    call.complete(with: $0.map(\.index))
                 })
-        }.get()
+        }
     }
 }

@@ -3,6 +3,7 @@ package import RaftTracing
 
 extension Raft {
     public func acquireWriteLock(_ options: WriteLockOptions) async throws(RaftError) -> WriteLock<Machine> {
+        try RaftError.checkCancellation()
         let (grants, continuation) = AsyncStream.makeStream(of: Result<WriteLockTicket.Grant, RaftError>.self)
         let ticket = requestWriteLock(options) { continuation.yield($0) }
         // The stream has no element if the task is cancelled.
@@ -12,10 +13,22 @@ extension Raft {
         }
         return WriteLock(ticket, availableBytes: grant.availableBytes, maximumCommandBytes: maximumCommandBytes) {
             [self] command, bytes in
-            await withCheckedContinuation { continuation in
-                propose(command, holding: ticket, in: grant.term, writtenBytes: bytes, trace: callerTrace) {
-                    continuation.resume(returning: $0.map(\.output))
-                }
+            do throws(RaftError) {
+                return .success(try await propose(command, holding: ticket, in: grant.term, writtenBytes: bytes))
+            } catch {
+                return .failure(error)
+            }
+        }
+    }
+
+    private func propose(
+        _ command: Machine.Command, holding ticket: WriteLockTicket, in term: Term, writtenBytes: Int
+    ) async throws(RaftError) -> Machine.Output {
+        try await CancellableCall<Machine.Output>.run(ifCancelled: .cancelledAfterSending) { call in
+            ticket.beginCommand()
+            propose(command, holding: ticket, in: term, writtenBytes: writtenBytes, trace: callerTrace) {
+                ticket.endCommand()
+                call.complete(with: $0.map(\.output))
             }
         }
     }

@@ -73,7 +73,7 @@ public final class WriteLock<Machine: StateMachineCodec>: Sendable {
     /// Proposes the holder's one command, and releases the lock when it is applied or rejected.
     ///
     /// No other command is applied between the grant and this one. It may have the trait
-    /// ``CommandTraits/needsWriteLock``.
+    /// ``CommandTraits/needsWriteLock``. If the task is cancelled meanwhile, the command keeps the lock (rule W13).
     ///
     /// - Parameters:
     ///   - command: The command.
@@ -84,10 +84,11 @@ public final class WriteLock<Machine: StateMachineCodec>: Sendable {
     public func propose(_ command: Machine.Command, writtenBytes: Int) async throws(RaftError) -> Machine.Output {
         if let failure { throw failure }
         defer { release() }
+        try RaftError.checkCancellation()
         return try await append(command, writtenBytes).get()
     }
 
-    /// Releases the lock without a command. Idempotent.
+    /// Releases the lock without a command. It has no effect once a command is proposed, or when it is repeated.
     public func release() { ticket.release() }
 
     /// Waits until the lock is no longer held, and returns ``failure``. Cancelling the task does not end the wait.
@@ -119,6 +120,8 @@ package final class WriteLockTicket: Sendable {
         var activities = 0
         /// The time of the grant, or at which the last step returned.
         var lastActive = Instant.origin
+        /// Whether the holder's command is under way. Only its completion releases the lock then.
+        var hasCommand = false
         var failure: RaftError?
     }
 
@@ -174,8 +177,18 @@ package final class WriteLockTicket: Sendable {
         completion?(.success(grant))
     }
 
+    /// Passes the lock to the holder's command, so that a holder who is cancelled does not take it away (rule W13).
+    func beginCommand() { state.withLock { $0.hasCommand = true } }
+
+    /// Releases the lock, because the holder's command has completed.
+    func endCommand() {
+        state.withLock { $0.hasCommand = false }
+        release()
+    }
+
     /// Releases the lock, or gives up the wait for it.
     package func release() {
+        guard !state.withLock({ $0.hasCommand }) else { return }
         if end(.writeLockReleased) { wake() }
     }
 
@@ -194,7 +207,12 @@ package final class WriteLockTicket: Sendable {
         return true
     }
 
-    package func waitUntilEnded() async -> RaftError { await termination.wait() ?? .writeLockReleased }
+    func waitUntilEnded() async -> RaftError { await termination.wait() ?? .writeLockReleased }
+
+    /// Waits until the ticket has ended, or throws `cancelled`.
+    package func waitUntilEndedUnlessCancelled() async throws(RaftError) {
+        _ = try await termination.waitUnlessCancelled()
+    }
 }
 
 extension RaftError {

@@ -5,9 +5,10 @@ import RaftService
 
 /// The node that `withRaft` runs: a `RaftNode` with probes, and with the operations of a daemon.
 ///
-/// It is safe to call from any task. After the body of `withRaft` has completed, its calls fail.
+/// It is safe to call from any task. After the body of `withRaft` has completed, its calls fail. A call that
+/// waits for the cluster throws `cancelled` as soon as its task is cancelled, as those of `Raft` do (rule W13).
 public final class EmbeddedNode<Machine: StateMachine>: Sendable {
-    private let node: DaemonNode
+    let node: DaemonNode
     private let typed: any RaftNode<Machine>
     private let loadSettings: @Sendable () throws -> NodeSettings
     /// Runs one reload at a time. Reading a file can block, which a thread of Swift's pool must not.

@@ -12,8 +12,9 @@ import RaftService
 ///
 /// The body starts as soon as the node has opened its data, also without a quorum. When it returns or throws, a leader
 /// transfers leadership, and the node closes its files and sockets. Cancellation and a graceful shutdown reach the body
-/// first, so the node serves until the body has completed. If the node stops after an error, the body is cancelled. A
-/// node that halts or is removed keeps running: its calls and its readiness probe fail.
+/// first, so the node serves until the body has completed. The calls of a cancelled task throw, so a body that needs
+/// the node to clean up does that in a new `Task`. If the node stops after an error, the body is cancelled. A node that
+/// halts or is removed keeps running: its calls and its readiness probe fail.
 ///
 /// The function handles no signals, and bootstraps no backend for logs, metrics or traces. See <doc:RunningANode>.
 ///
@@ -61,6 +62,6 @@ public func withRaft<Machine: StateMachine, Value: Sendable>(
         outcome = .failure(error)
     }
     // The body may notice a failure first, and complete. The node's service then sees an ordinary shutdown.
-    if let failure = await node.raft.waitUntilStopped() { throw failure }
+    if let failure = await node.raft.waitUntilStoppedIgnoringCancellation() { throw failure }
     return try outcome.get()
 }

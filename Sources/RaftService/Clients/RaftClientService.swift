@@ -116,9 +116,9 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     func offerBackup(isStale: Bool) async throws(RaftError) -> BackupOffer {
         if !isStale {
             // The node does not confirm this itself, because a daemon that does not lead is to name the leader.
-            try await withCheckedContinuation { continuation in
-                calls.read(.linearizable, nil, nil) { continuation.resume(returning: $0.map { _ in }) }
-            }.get()
+            try await CancellableCall<Void>.run(ifCancelled: .cancelledWait) { call in
+                calls.read(.linearizable, nil, nil) { call.complete(with: $0.map { _ in }) }
+            }
         }
         return try await backups.offer(of: machineName)
     }

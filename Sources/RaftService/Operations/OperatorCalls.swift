@@ -54,6 +54,16 @@ package struct OperatorCalls: Sendable {
         }
     }
 
+    /// Adds a call whose work cannot be stopped once it has begun.
+    ///
+    /// Its task waits for the outcome even if the client has left. So the audit log gets that outcome, and the work
+    /// counts towards the limits of requests until it is done (rule W13).
+    mutating func serveToCompletion<Call: OperatorCall>(
+        _ type: Call.Type, _ answer: @escaping @Sendable (Call) async throws -> Call.Reply
+    ) {
+        serve(type) { [executor] call in try await Task(executorPreference: executor) { try await answer(call) }.value }
+    }
+
     /// Starts the task that answers a call.
     /// - Returns: A function that cancels the task; nil if this node does not know the call, and has not answered it.
     func start(_ encoded: EncodedCall, for call: ClientCall) -> (@Sendable () -> Void)? {

@@ -12,9 +12,11 @@ extension RaftClientService {
         calls.serve(Bootstrap.self) {
             try await self.founders.bootstrap(self.raft, with: self.supervisor, named: $0.addresses)
         }
-        calls.serve(ChangeMembership.self) { try await self.raft.change($0.changes, ifMembershipIs: $0.expected) }
-        calls.serve(TransferLeadership.self) { try await self.raft.transferLeadership(to: $0.node) }
-        calls.serve(TakeSnapshot.self) { call in
+        calls.serve(ChangeMembership.self) {
+            try await self.raft.changeAwaitingOutcome($0.changes, ifMembershipIs: $0.expected)
+        }
+        calls.serveToCompletion(TransferLeadership.self) { try await self.raft.transferLeadership(to: $0.node) }
+        calls.serveToCompletion(TakeSnapshot.self) { call in
             let status = await self.raft.status()
             if call.needsLeader, status.role != .leader { throw status.notLeaderError }
             // An archiver asks only a few times a second, so it always lacks the latest entries.
@@ -33,7 +35,7 @@ extension RaftClientService {
                 timeOfDay: WallClock.nanoseconds() / 1_000_000)
             return .init()
         }
-        calls.serve(RequestDigests.self) { request in
+        calls.serveToCompletion(RequestDigests.self) { request in
             .init(
                 index: try await self.raft.requestDigests(isRetest: request.isRetest == true),
                 membership: await self.raft.status().membership)
@@ -53,7 +55,7 @@ extension RaftClientService {
             guard case .skipped(let needRestart) = reply else { preconditionFailure("a skip names its restarts") }
             return .init(needRestart: needRestart)
         }
-        calls.serve(SwitchLibrary.self) {
+        calls.serveToCompletion(SwitchLibrary.self) {
             try await self.raft.changeLibrary(to: $0.library)
             return .init()
         }

@@ -120,8 +120,8 @@ struct WithRaftTests {
                 _ = try await node.propose(1)
                 notes.add("started")
                 try? await gracefulShutdown()
-                // A node that had begun to stop would not serve so many commands.
-                for _ in 1...30 { _ = try await node.propose(1) }
+                // A node that had begun to stop would not serve so many commands. A cancelled task submits none.
+                try await Task { for _ in 1...30 { _ = try await node.propose(1) } }.value
                 notes.add("completed")
             }
         }

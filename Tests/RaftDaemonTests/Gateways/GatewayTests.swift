@@ -84,7 +84,7 @@ struct GatewayTests {
                 await group.triggerGracefulShutdown()
             }
             let error = await ending
-            #expect(await node.raft.waitUntilStopped() == nil, "the node was stopped as usual")
+            #expect(try await node.raft.waitUntilStopped() == nil, "the node was stopped as usual")
             return error
         }
     }

@@ -80,7 +80,7 @@ struct NodeTests {
                 try await tasks.waitForAll()
             }
             #expect(sink.events(of: .nodeStopped).count == 1)
-            #expect(await node.raft.waitUntilStopped() == nil)
+            #expect(try await node.raft.waitUntilStopped() == nil)
         }
     }
 

@@ -16,7 +16,7 @@ public import RaftCore
 /// `ROLLBACK` or `COMMIT`, so that the rest of the transaction cannot commit alone.
 ///
 /// Use a connection from one task at a time. Cancelling that task during a statement aborts the transaction, and a
-/// cancelled task submits no write.
+/// cancelled task submits no write. A write or `COMMIT` that was already submitted fails with `outcomeUnknown`.
 public actor ReplicatedConnection {
     /// The state of a connection between transactions. A new connection on any member can continue with it.
     public struct State: Hashable, Sendable {
