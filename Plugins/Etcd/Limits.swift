@@ -41,7 +41,7 @@ struct Limits: Sendable {
 
     /// The time after which reads, replies and watches let other work of the event loop go first.
     var timeSlice = TimeAmount.milliseconds(5)
-    /// The time for which a request is repeated if its client names none.
+    /// The time for which a request waits for the cluster if its client names none, and always in a stream or a lock.
     var timeout = TimeAmount.seconds(7)
     /// The time in which a request must be complete, and in which a client at its limit must read something.
     var stall = TimeAmount.seconds(30)

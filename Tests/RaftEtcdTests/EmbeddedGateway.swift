@@ -5,15 +5,32 @@ import NIOEmbedded
 import RaftCore
 import RaftDaemon
 import RaftKeyValue
-import RaftTesting
 import SwiftProtobuf
+import Synchronization
 import Testing
 
 @testable import RaftEtcd
+@testable import RaftTesting
+
+/// Holds back the answers of a cluster, as one does that has just lost its quorum.
+final class Stall: Sendable {
+    /// Nil while answers pass.
+    private let waiting = Mutex<[CheckedContinuation<Void, Never>]?>(nil)
+
+    func begin() { waiting.withLock { $0 = $0 ?? [] } }
+
+    func end() { for answer in waiting.withLock({ $0.take() }) ?? [] { answer.resume() } }
+
+    fileprivate func wait() async {
+        guard waiting.withLock({ $0 != nil }) else { return }
+        await withCheckedContinuation { answer in waiting.withLock { $0?.append(answer) } }
+    }
+}
 
 /// The gateway on an embedded event loop. Its tasks run there too, so a test is synchronous and owns the time.
 final class EmbeddedGateway {
     let cluster: TestCluster<KeyValueMachine>
+    let stall = Stall()
     let loop = EmbeddedEventLoop()
     /// The server that gets new clients.
     var server: EtcdServer { servers[servers.count - 1] }
@@ -27,7 +44,7 @@ final class EmbeddedGateway {
     private var offloaded: [(worker: KeyPath<EtcdServer, Worker>, run: () -> Void)] = []
 
     private init(_ machine: KeyValueMachine, _ options: EtcdGateway.Options) {
-        cluster = TestCluster(machine)
+        cluster = TestCluster(machine) { [stall] in await stall.wait() }
         self.options = options
         totals = Totals(options.limits)
         addThread()
@@ -54,6 +71,7 @@ final class EmbeddedGateway {
         change(&options)
         let gateway = EmbeddedGateway(machine, options)
         defer {
+            gateway.stall.end()
             for client in gateway.clients { client.disconnect() }
             gateway.work()
             for server in gateway.servers { server.stop() }

@@ -30,6 +30,47 @@ struct EtcdCallTests {
         }
     }
 
+    @Test(
+        "A request that waits for the cluster times out, also in a stream or a lock",
+        arguments: [
+            "KV/Put", "Lease/LeaseKeepAlive", "Lock/Lock", "Election/Campaign", "Election/Observe",
+            "Maintenance/Snapshot",
+        ])
+    func stalledCluster(name: String) throws {
+        try EmbeddedGateway.run { gateway, client in
+            try client.grant(1)
+            gateway.stall.begin()
+            let call = try client.open(name)
+            switch name {
+            case "KV/Put": try call.send(PBPut("a"), isLast: true)
+            case "Lease/LeaseKeepAlive": try call.send(PBLease.with { $0.id = 1 })
+            case "Maintenance/Snapshot": try call.send(PBEmpty(), isLast: true)
+            default: try call.send(PBCandidate.with { $0.name = data("a") }, isLast: true)
+            }
+            gateway.advance(by: .seconds(6))
+            #expect(call.failure == nil)
+            gateway.advance(by: .seconds(3))
+            #expect(call.failure == .timedOut)
+        }
+    }
+
+    @Test("A stream whose renewals are answered, and a call that waits for a lock, outlast the timeout")
+    func endlessCalls() throws {
+        try EmbeddedGateway.run { gateway, client in
+            try client.grant(1)
+            let renewals = try client.open("Lease/LeaseKeepAlive")
+            try renewals.send(PBLease.with { $0.id = 1 })
+            let request = PBCandidate.with { $0.name = data("a") }
+            try client.call("Lock/Lock", request, as: PBLockReply.self)
+            let second = try client.open("Lock/Lock", request)
+            gateway.settle()
+            gateway.stall.begin()
+            gateway.advance(by: .seconds(20))
+            #expect(!renewals.hasEnded)
+            #expect(!second.hasEnded)
+        }
+    }
+
     @Test("A member from which the leader takes no commands rejects a put at once, with the reason (W9)")
     func unlinked() throws {
         try EmbeddedGateway.run { gateway, client in

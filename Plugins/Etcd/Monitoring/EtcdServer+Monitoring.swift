@@ -126,13 +126,16 @@ extension EtcdGateway: MonitoredGateway {
         let isLocal = method == .localHealth
         if !isLocal, await node.status().leader == nil { return Health.noLeader }
         if !isLocal, !options.isReady() { return EtcdError.cannotServe.message }
-        do {
+        let read = Task { [node] in
             // With `throws`, a `StorageError` is not wrapped, and so not reported as a lack of a leader.
-            let status = try await node.read(isLocal ? .stale : .linearizable) { machine throws in machine.status }
-            return Health.problem(in: .success(status), for: method)
-        } catch {
-            return Health.problem(in: .failure(EtcdError(error)), for: method)
+            try await node.read(isLocal ? .stale : .linearizable) { machine throws in machine.status }
         }
+        let timer = Task { [timeout = Duration(options.limits.timeout)] in
+            try await Task.sleep(for: timeout)
+            read.cancel()
+        }
+        defer { timer.cancel() }
+        return Health.problem(in: await read.result.mapError(EtcdError.init), for: method)
     }
 }
 

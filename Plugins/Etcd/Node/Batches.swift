@@ -21,6 +21,8 @@ final class Batches {
         let kind: RequestBytes.Kind
         /// The share of the ``CommandWindow`` that it has.
         var weight = 0
+        /// Whether it has set the ``Call/expiry`` of a call that had none, which it must clear again.
+        var ownsExpiry = false
         let done: (Result<Value, EtcdError>) -> Void
 
         /// Whether its call has failed, or its client has left.
@@ -134,7 +136,14 @@ final class Batches {
             return nil
         }
         let deadline = call?.effectiveDeadline ?? node.loop.now + limits.timeout
-        return Request(call: call, deadline: deadline, bytes: bytes, kind: kind, done: done)
+        var request = Request(call: call, deadline: deadline, bytes: bytes, kind: kind, done: done)
+        // A stream or a lock may last for any time, but none of its requests may. Without a quorum, the node can take a
+        // minute to give up, in which a lease would expire before its client tries another member.
+        if let call, call.expiry == nil {
+            call.expire(after: deadline)
+            request.ownsExpiry = true
+        }
+        return request
     }
 
     private func waitForWindow<Value>(
@@ -154,6 +163,9 @@ final class Batches {
 
     private func complete<Value>(_ request: Request<Value>, _ result: Result<Value, EtcdError>) {
         request.call?.connection.release(request.bytes, for: request.kind)
+        if request.ownsExpiry {
+            request.call?.expiry = nil
+        }
         request.done(result)
         // Only now is the reply counted instead.
         if request.weight > 0, let call = request.call { window.leave(request.weight, of: call) }

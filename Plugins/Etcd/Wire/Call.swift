@@ -159,6 +159,9 @@ final class Call {
         return server.loop.now + server.options.limits.timeout
     }
 
+    /// Has the call fail shortly after a deadline. A request whose retries all fail thus gets a more specific error.
+    func expire(after deadline: NIODeadline) { expiry = deadline + .seconds(1) }
+
     /// Whether the call requires a leader that the node does not have, and should not wait for one.
     ///
     /// Watches and keep-alives wait for a usual election. After `no leader`, etcd's client does not resume a watch, and
@@ -233,8 +236,7 @@ final class Call {
         incompleteSince = nil
         // From here on the request counts where it waits.
         try countReceived()
-        // A request whose retries all fail times out before this, with a more specific error.
-        if !method.isEndless { expiry = effectiveDeadline + .seconds(1) }
+        if !method.isEndless { expire(after: effectiveDeadline) }
         do {
             try server.serve(self, request)
         } catch {
