@@ -4,8 +4,8 @@ import Logging
 import NIOCore
 import NIOEmbedded
 import NIOPosix
-import RaftCore
 import RaftMembership
+import RaftMemory
 import RaftNetwork
 import RaftSQLite
 import RaftTesting
@@ -14,6 +14,7 @@ import ServiceLifecycle
 import TestHelpers
 import Testing
 
+@testable import RaftCore
 @testable import RaftDaemon
 @testable import RaftHrana
 
@@ -175,6 +176,53 @@ struct HTTPTests {
                 search.search(body[cut...])
                 #expect(search.hasFoundTransaction == isInTransaction)
             }
+        }
+    }
+
+    @Test(
+        "Without a leader, a request times out, and says whether it may have committed (W1, W13)",
+        arguments: [("SELECT * FROM t", "SQLITE_BUSY"), ("INSERT INTO t (b) VALUES (1)", "OUTCOME_UNKNOWN")])
+    func clusterTimeout(sql: String, code: String) async throws {
+        var limits = Limits()
+        limits.clusterTimeout = .milliseconds(10)
+        let directory = try TemporaryDirectory()
+        // This cluster never forms, and the node lets calls wait for that for an hour.
+        var options = RaftOptions()
+        options.bootstrapDelay = .seconds(3600)
+        let node = try await Raft.start(
+            SQLiteMachine(at: directory.path + "/state"), as: 1, storage: .memory,
+            transport: .memory("1", on: MemoryNetwork()), options: options, tracer: .silent)
+        node.expectFormation()
+        let gateway = try HranaGateway(node, relay: Cluster.noRelay, limits: limits)
+        let socket = directory.path + "/hrana.sock"
+        let server = try GatewayServer(gateway, listeningOn: "unix:" + socket)
+        try await server.listen()
+        let running = Task { try await server.run() }
+        let requests = post(pipeline([execute(sql)])) + get("/v2", Self.last)
+        let client = try await Client(of: socket, sending: requests)
+        #expect(try await client.statuses() == [200, 200])
+        #expect(try await client.received.get().contains(code))
+        #expect(await eventually { node.formation.calls == 0 }, "the request was not cancelled")
+        running.cancel()
+        try await running.value
+        await node.shutdown()
+    }
+
+    @Test("A request that waits for the write lock outlasts the timeout for the cluster")
+    func waitingForLock() async throws {
+        var limits = Limits()
+        limits.clusterTimeout = .milliseconds(1)
+        try await serve(limits: limits) { cluster, socket in
+            let lock = try await cluster.nodes[0].acquireWriteLock()
+            let client = try await Client(of: socket, sending: post(pipeline([insert]), Self.last))
+            #expect(await eventually { await cluster.nodes[0].status().writeLock?.waitingCommands == 1 })
+            let seen = try #require(await cluster.nodes[0].status().writeLock).heldFor
+            #expect(
+                await eventually {
+                    await cluster.nodes[0].status().writeLock?.heldFor ?? .zero > seen + .milliseconds(20)
+                })
+            lock.release()
+            #expect(try await !client.received.get().contains("error"))
         }
     }
 

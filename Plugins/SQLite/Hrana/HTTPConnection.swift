@@ -35,8 +35,17 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     private enum Phase {
         case idle
-        case running(Task<Void, Never>, Exchange)
+        case running(Running)
         case sending
+    }
+
+    /// A request that has a task.
+    private struct Running {
+        let number: Int
+        let task: Task<Void, Never>
+        let exchange: Exchange
+        let call: GatewayMeter.Call
+        let start = ContinuousClock.now
     }
 
     private let gateway: HranaGateway
@@ -46,6 +55,10 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var context: ChannelHandlerContext?
     private var executor: EventLoopTaskExecutor?
     private var timer: Scheduled<Void>?
+    /// The next check whether the running request is overdue.
+    private var overdueTimer: Scheduled<Void>?
+    /// The number of the last request that got a task.
+    private var lastNumber = 0
 
     /// The request whose body is arriving.
     private var incoming: Exchange?
@@ -91,9 +104,10 @@ final class HTTPConnection: ChannelDuplexHandler {
         self.context = nil
         timer?.cancel()
         timer = nil
+        overdueTimer.take()?.cancel()
         incoming = nil
         queue = []
-        if case .running(let task, _) = phase { task.cancel() }
+        if case .running(let running) = phase { running.task.cancel() }
     }
 
     /// Closes a connection that is past its deadline. One periodic timer costs less than one for each request.
@@ -214,7 +228,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var hasRevokedRequest: Bool {
         var unfinished = queue
         if let incoming { unfinished.append(incoming) }
-        if case .running(_, let exchange) = phase { unfinished.append(exchange) }
+        if case .running(let running) = phase { unfinished.append(running.exchange) }
         return unfinished.contains { exchange in
             guard case .run(_, let granted) = exchange.action else { return false }
             let current = try? gateway.authenticate(exchange.head.headers, connectionRole: role)
@@ -235,7 +249,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private func abort(_ context: ChannelHandlerContext) {
         hasLastRequest = true
         queue = []
-        if case .running(let task, _) = phase { task.cancel() }
+        if case .running(let running) = phase { running.task.cancel() }
         context.close(promise: nil)
     }
 
@@ -249,29 +263,72 @@ final class HTTPConnection: ChannelDuplexHandler {
         case .probe: send(Response(), to: exchange, ending: call)
         case .reject(let error): send(Response(rejecting: error), to: exchange, ending: call)
         case .run(let endpoint, let role):
-            let loop = context.eventLoop
-            let connection = NIOLoopBound(self, eventLoop: loop)
-            let task = Task(executorPreference: executor) { [router = gateway.router] in
-                let response = await call.withTrace {
+            lastNumber += 1
+            let task = start(on: context.eventLoop) { [router = gateway.router] in
+                await call.withTrace {
                     await router.serve(exchange.body, to: endpoint, as: role, memory: exchange.memory)
                 }
-                if loop.inEventLoop { return connection.value.send(response, to: exchange, ending: call) }
-                loop.execute { connection.value.send(response, to: exchange, ending: call) }
+            } then: { [number = lastNumber] connection, response in
+                guard case .running(let running) = connection.phase, running.number == number else {
+                    // The request was overdue, and has had its answer. Only this response says what it has run.
+                    return connection.recordInAuditLog(response, to: exchange)
+                }
+                connection.send(response, to: exchange, ending: call)
             }
-            phase = .running(task, exchange)
+            phase = .running(Running(number: lastNumber, task: task, exchange: exchange, call: call))
             deadline = .distantFuture
+            scheduleOverdueCheck()
         }
         if hasPostponedRead { read(context: context) }
+    }
+
+    /// Runs `work` in a task, and passes its response on, on the event loop.
+    @discardableResult
+    private func start(
+        on loop: any EventLoop, _ work: @escaping @Sendable () async -> Response,
+        then: @escaping @Sendable (HTTPConnection, Response) -> Void
+    ) -> Task<Void, Never> {
+        let connection = NIOLoopBound(self, eventLoop: loop)
+        return Task(executorPreference: executor) {
+            let response = await work()
+            if loop.inEventLoop { return then(connection.value, response) }
+            loop.execute { then(connection.value, response) }
+        }
+    }
+
+    /// One timer serves all requests that begin before it fires, so that a busy connection needs few.
+    private func scheduleOverdueCheck() {
+        guard let context, overdueTimer == nil, case .running = phase else { return }
+        overdueTimer = context.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(limits.clusterTimeout / 10)) {
+            self.overdueTimer = nil
+            self.failIfOverdue()
+            self.scheduleOverdueCheck()
+        }
+    }
+
+    /// Cancels a request that has waited too long for the cluster, so that its client can try another member.
+    ///
+    /// The answer does not wait for the task, because a relayed request ends only when the former leader is given up.
+    private func failIfOverdue() {
+        guard let context, case .running(let running) = phase, case .run(let endpoint, _) = running.exchange.action,
+            gateway.router.isOverdue(running.exchange.body, to: endpoint, since: running.start)
+        else { return }
+        running.task.cancel()
+        phase = .sending
+        start(on: context.eventLoop) { [router = gateway.router] in
+            await router.fail(overdue: running.exchange.body, to: endpoint, memory: running.exchange.memory)
+        } then: { connection, response in
+            connection.send(response, to: running.exchange, ending: running.call)
+        }
     }
 
     private func send(_ response: Response, to exchange: Exchange, ending call: GatewayMeter.Call) {
         if let error = response.error {
             call.end(error: error.name, isCausedByClient: !error.isCausedByServer)
-            recordIfDenied(exchange, with: error)
         } else {
             call.end()
         }
-        if let outcome = response.audited { recordOperation(of: exchange, outcome) }
+        recordInAuditLog(response, to: exchange)
         guard let context else { return }
         meter.addSent(bytes: response.body.count)
         phase = .sending
@@ -288,6 +345,11 @@ final class HTTPConnection: ChannelDuplexHandler {
             self.deadline = context.eventLoop.now + timeout
             self.serveNext()
         }
+    }
+
+    private func recordInAuditLog(_ response: Response, to exchange: Exchange) {
+        if let error = response.error { recordIfDenied(exchange, with: error) }
+        if let outcome = response.audited { recordOperation(of: exchange, outcome) }
     }
 
     /// Logs a request of which this node or the leader has denied a part. Its SQL is left out, because it has values.

@@ -25,8 +25,12 @@ struct Limits: Sendable {
 
     /// The time after which the leader closes a stream without requests. It is longer than a transaction's timeout.
     var streamTimeout = Duration.seconds(300)
-    /// The time for which a request waits for a leader.
+    /// The time for which a request that only the leader can run waits for one.
     var leaderTimeout = Duration.seconds(5)
+    /// The time without a leader after which any request that needs the cluster is cancelled.
+    ///
+    /// Time with a leader does not count, because a lock, a slow query or a migration may take much longer.
+    var clusterTimeout = Duration.seconds(7)
     /// The time in which a client without a role must show a token. Until then it takes the place of another one.
     var authenticationTimeout = TimeAmount.seconds(5)
     /// The time in which a client must send a whole request, and read a whole response.

@@ -8,7 +8,8 @@ import Synchronization
 /// Runs each request where its stream can live: on this member, or through the relay on the leader.
 final class StreamRouter: Sendable {
     private enum Leader {
-        case unknown, thisNode
+        case unknown(since: ContinuousClock.Instant)
+        case thisNode
         case other(NodeID)
     }
 
@@ -16,7 +17,7 @@ final class StreamRouter: Sendable {
     private let relay: GatewayRelay
     private let reads: ReadGuarantee
     private let limits: Limits
-    private let leader = Mutex(Leader.unknown)
+    private let leader = Mutex(Leader.unknown(since: .now))
     private let table: Mutex<StreamTable>
     private let storedSQL: MemoryBudget
 
@@ -49,7 +50,15 @@ final class StreamRouter: Sendable {
     private func followLeadership() async {
         for await leadership in node.leadership {
             let isLeading = leadership.role == .leader
-            leader.withLock { $0 = isLeading ? .thisNode : leadership.leader.map { .other($0.id) } ?? .unknown }
+            leader.withLock { leader in
+                switch (leadership.leader, leader) {
+                case _ where isLeading: leader = .thisNode
+                case (let other?, _): leader = .other(other.id)
+                // Failed elections do not restart the timeout.
+                case (nil, .unknown): break
+                case (nil, _): leader = .unknown(since: .now)
+                }
+            }
             if !isLeading { await closeStreams(idleFor: .zero) }
         }
     }
@@ -102,6 +111,25 @@ final class StreamRouter: Sendable {
         } while .now < deadline
         let outage = request.mayRepeatCommit ? HranaError(unknownTransaction: reason) : HranaError(busy: reason)
         return await fail(request, with: outage, memory: memory)
+    }
+
+    /// Returns whether a request that is running has waited for a leader for ``Limits/clusterTimeout``.
+    func isOverdue(_ body: [UInt8], to endpoint: Endpoint, since start: ContinuousClock.Instant) -> Bool {
+        guard case .unknown(let since) = leader.withLock({ $0 }), .now - max(start, since) >= limits.clusterTimeout
+        else { return false }
+        let request = Request(body, to: endpoint)
+        return reads != .stale || request.needsLeader || request.mayCommit
+    }
+
+    /// Answers an overdue request in place of its task, which may have run any part of it.
+    func fail(overdue body: [UInt8], to endpoint: Endpoint, memory: MemoryBudget.Share) async -> Response {
+        let request = Request(body, to: endpoint)
+        let reason = "this node has had no leader for \(limits.clusterTimeout)"
+        let error =
+            request.mayCommit
+            ? HranaError(.outcomeUnknown, "the outcome is unknown: \(reason); check before you retry")
+            : HranaError(busy: "\(reason); retry on another node")
+        return await fail(request, with: error, memory: memory)
     }
 
     /// Serves a request that another member has relayed.
