@@ -100,9 +100,13 @@ extension PackageTemplate {
                         let line = received.readString(length: end - received.readerIndex) ?? ""
                         received.moveReaderIndex(forwardBy: 1)
                         isAnswering = true
-                        context.eventLoop.makeFutureWithTask { [answer] in await answer(line) }.assumeIsolated()
+                        let task = Task { [answer] in await answer(line) }
+                        // Without a quorum, a call can wait for a minute. Cancelled, it throws at once.
+                        let timeout = context.eventLoop.scheduleTask(in: .seconds(7)) { task.cancel() }
+                        context.eventLoop.makeFutureWithTask { await task.value }.assumeIsolated()
                             .flatMap { context.writeAndFlush(NIOAny(ByteBuffer(string: $0 + "\\n"))) }
                             .whenComplete { _ in
+                                timeout.cancel()
                                 self.isAnswering = false
                                 self.answerNextLine(context)
                             }
