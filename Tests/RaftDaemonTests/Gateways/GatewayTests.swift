@@ -74,8 +74,10 @@ struct GatewayTests {
     private func run(_ behavior: Behavior, stopAfter count: Int?) async throws -> (any Error)? {
         try await withTemporaryDirectory { directory in
             let registry = try registry(behavior)
+            // After this time the gateway is cancelled, and its calls throw (W13).
+            let drain = behavior == .ignoresStop ? "1ms" : "30s"
             let configuration = try configuration(
-                registry, directory, settings: ["gateways.numbers.first=5", "clients.drain=1ms"])
+                registry, directory, settings: ["gateways.numbers.first=5", "clients.drain=\(drain)"])
             let node = try await DaemonNode.start(configuration: configuration, registry: registry, tracer: .silent)
             let group = ServiceGroup(configuration: .init(services: node.services, logger: .init(label: "test")))
             async let ending = error(of: group)
