@@ -13,14 +13,15 @@ import Testing
 struct PackagingTests {
     @Test("Every metric that they name exists, with its labels")
     func metrics() throws {
+        // Prometheus adds the first two, and a node that reports through swift-metrics the third.
+        let common = ["job", "instance", "cluster"]
         var labels: [String: [String]] = [:]
         for metric in Metric.table {
             for suffix in metric.kind == .histogram ? ["_bucket", "_count", "_sum"] : [""] {
-                labels[metric.name + suffix] =
-                    metric.labels + (suffix == "_bucket" ? ["le"] : []) + ["job", "instance"]
+                labels[metric.name + suffix] = metric.labels + (suffix == "_bucket" ? ["le"] : []) + common
             }
         }
-        for metric in KeyValueMachine().metrics { labels[metric.name] = ["job", "instance"] }
+        for metric in KeyValueMachine().metrics { labels[metric.name] = common }
         let values = ["role": MetricReport.roles.map(\.rawValue), "state": MetricReport.peerStates]
 
         var count = 0
