@@ -13,8 +13,13 @@
 //
 // Then start the fourth and the fifth, and watch `raftctl status`.
 
-import Glibc
 import RaftDaemon
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 struct Guests: StateMachine, Codable {
     private var names: [String] = []

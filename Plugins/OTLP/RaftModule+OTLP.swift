@@ -1,7 +1,12 @@
-import FoundationEssentials
 import NIOCore
 public import RaftDaemon
 import RaftTracing
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 extension RaftModule {
     /// The span exporter `otlp`, which sends spans to an OpenTelemetry Collector by OTLP/HTTP, as Protobuf.

@@ -1,6 +1,11 @@
-import FoundationEssentials
 import NIOCore
 import NIOHTTP1
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The result of one request, which decides what happens to its spans.
 enum ExportOutcome: Equatable {

@@ -1,5 +1,10 @@
-import FoundationEssentials
 import NIOCore
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The URL to which spans are posted.
 struct Endpoint: Sendable, CustomStringConvertible {

@@ -1,5 +1,10 @@
-import FoundationEssentials
 import RaftDaemon
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The text of an option, and where the user has given it: in a setting, or in one of OpenTelemetry's variables.
 struct GivenOption: Sendable {

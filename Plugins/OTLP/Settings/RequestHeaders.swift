@@ -1,5 +1,10 @@
-import FoundationEssentials
 import NIOHTTP1
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The headers that the user adds to each request.
 ///

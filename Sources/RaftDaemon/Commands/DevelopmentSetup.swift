@@ -1,7 +1,12 @@
-import FoundationEssentials
 import NIOCore
 import NIOPosix
 import RaftPlatform
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The folder, the settings and the welcome message of `run --dev`: a cluster of one node that needs no file.
 final class DevelopmentSetup {

@@ -1,10 +1,15 @@
 import ArgumentParser
-import FoundationEssentials
 import RaftCore
 import RaftFiles
 import RaftPlatform
 import ServiceLifecycle
 import UnixSignals
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// `run`
 struct RunCommand: DaemonCommand {

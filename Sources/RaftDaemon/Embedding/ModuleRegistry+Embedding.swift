@@ -1,8 +1,13 @@
-import FoundationEssentials
 import Logging
 import RaftCore
 import RaftService
 import RaftTracing
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 extension ModuleRegistry {
     /// The name of the module that has the state machine of an embedded node.

@@ -1,8 +1,13 @@
-import FoundationEssentials
 import RaftClient
 import RaftCore
 import RaftMembership
 import RaftPlatform
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 extension Deployment {
     /// Finds out how this process runs.

@@ -1,6 +1,11 @@
-import FoundationEssentials
 import RaftPlatform
 import RaftService
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 extension MetricReport {
     /// Adds the memory, CPU time and descriptors of this process. A value that the system does not tell is left out.

@@ -1,5 +1,10 @@
-import FoundationEssentials
 import RaftPlatform
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The sources of a node's settings: a YAML file, environment variables and overrides, in ascending priority.
 ///

@@ -1,5 +1,10 @@
-import FoundationEssentials
 import RaftPlatform
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The package that the command `new` writes: a module, its test, and a daemon that is `raftd` with that module.
 package struct PackageTemplate: Sendable {

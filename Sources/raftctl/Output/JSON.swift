@@ -1,6 +1,11 @@
-import FoundationEssentials
 import RaftClient
 import RaftTracing
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 extension JSON {
     /// Creates the object of a key and its value. Bytes that are not valid UTF-8 are in `keyBase64` or `valueBase64`.
