@@ -22,7 +22,7 @@ fi
 
 # One header, preprocessed for macOS, without the compiler's own macros.
 printf '#include <%s.h>\n' dlfcn errno fcntl limits poll pthread signal stdio stdlib string time unistd netinet/{in,tcp} \
-    sys/{socket,stat,ucred,un} |
+    malloc/malloc sys/{socket,stat,ucred,un} |
     clang -E -dD -P -fno-blocks -target x86_64-apple-macos15 -nostdlibinc -isystem "$headers" - |
     grep -vE '^#(define|undef) (__|_LP64|TARGET_|OBJC_)' >"$work/darwin.h"
 echo 'module CDarwin [system] { header "darwin.h" export * }' >"$work/module.modulemap"

@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 import Testing
 
 @testable import RaftDaemon
@@ -21,7 +21,7 @@ struct MemoryTrimmingTests {
             }
         }
         let before = residentPages()
-        MemoryTrimming.trim()
+        Platform.releaseFreeMemory()
         #expect(residentPages() < before / 2)
     }
 

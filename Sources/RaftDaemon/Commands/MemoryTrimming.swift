@@ -41,16 +41,12 @@ struct MemoryTrimming: Service {
                 guard last.isDueAgain(after: .now - time, load: load, bytes: bytes) else { continue }
                 time = .now
                 let duration = await withCheckedContinuation { continuation in
-                    _ = thread.schedule { continuation.resume(returning: ContinuousClock().measure(Self.trim)) }
+                    _ = thread.schedule {
+                        continuation.resume(returning: ContinuousClock().measure(Platform.releaseFreeMemory))
+                    }
                 }
                 last = Trim(duration: duration, leastBytes: MemoryLimits.anonymousBytes)
             }
         }
-    }
-
-    static func trim() {
-        // The module Glibc does not declare this function.
-        guard let function = dlsym(nil, "malloc_trim") else { return }
-        _ = unsafeBitCast(function, to: (@convention(c) (Int) -> CInt).self)(0)
     }
 }

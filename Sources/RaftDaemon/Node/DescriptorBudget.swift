@@ -33,10 +33,8 @@ struct DescriptorBudget: Hashable, Sendable {
 
     /// Creates the budget of a node in this process, from the current limit of the process.
     init(for configuration: NodeSettings) {
-        var limit = rlimit()
-        let isKnown = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0
         self.init(
-            limit: isKnown ? Int(clamping: limit.rlim_cur) : 1024, gateways: configuration.gateways.count,
+            limit: Int(clamping: Platform.descriptorLimit ?? 1024), gateways: configuration.gateways.count,
             gatewayThreads: configuration.listeningGateways.reduce(0) { $0 + $1.threads })
     }
 }

@@ -14,14 +14,11 @@ extension MetricReport {
     mutating func addProcess() {
         add(.cpuTime, seconds: Double(SystemClock.nanoseconds(of: CLOCK_PROCESS_CPUTIME_ID)) / 1e9)
         if let pages = try? Self.residentPages() { add(.residentMemory, pages &* UInt64(getpagesize())) }
-        if let names = try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd") {
+        if let names = try? FileManager.default.contentsOfDirectory(atPath: Platform.descriptorDirectory) {
             // One of them was open only to read the list.
             add(.openDescriptors, UInt64(clamping: names.count - 1))
         }
-        var limit = rlimit()
-        if getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 {
-            add(.maximumDescriptors, UInt64(limit.rlim_cur))
-        }
+        if let limit = Platform.descriptorLimit { add(.maximumDescriptors, limit) }
     }
 
     private static func residentPages() throws -> UInt64? {

@@ -140,6 +140,11 @@ package enum Platform: OperatingSystem {
     package static var dataLimit: UInt64 { .max }
     package static var addressSpaceLimit: UInt64 { .max }
 
+    package static var descriptorLimit: UInt64? {
+        var limit = rlimit()
+        return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : nil
+    }
+
     package static func raiseDescriptorLimit() {
         var limit = rlimit()
         // The hard limit is usually infinite, but macOS rejects a soft one above OPEN_MAX.
@@ -147,6 +152,8 @@ package enum Platform: OperatingSystem {
         limit.rlim_cur = min(limit.rlim_max, rlim_t(OPEN_MAX))
         _ = setrlimit(RLIMIT_NOFILE, &limit)
     }
+
+    package static func releaseFreeMemory() { malloc_zone_pressure_relief(nil, 0) }
 
     package static func handler(of action: sigaction) -> SignalHandler? { action.__sigaction_u.__sa_sigaction }
 

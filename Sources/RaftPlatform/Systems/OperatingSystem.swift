@@ -100,8 +100,12 @@ protocol OperatingSystem {
     static var dataLimit: UInt64 { get }
     /// The limit of `ulimit -v` in bytes; `UInt64.max` if none applies.
     static var addressSpaceLimit: UInt64 { get }
+    /// The limit of `ulimit -n`; nil if the system does not tell.
+    static var descriptorLimit: UInt64? { get }
     /// Raises the limit of open files and connections to the greatest value that needs no special rights.
     static func raiseDescriptorLimit()
+    /// Returns the free pages of the heap to the system.
+    static func releaseFreeMemory()
     /// Returns the handler of an action that has the flag `SA_SIGINFO`.
     static func handler(of action: sigaction) -> SignalHandler?
     /// Sets the handler of an action that has the flag `SA_SIGINFO`.
