@@ -1,6 +1,7 @@
 import RaftCore
 import RaftFiles
 import RaftMemory
+import RaftPlatform
 import RaftService
 import RaftStorageLMDB
 import RaftTracing
@@ -28,7 +29,12 @@ extension RaftModule {
             return .unix(listeningOn: context.listen, options: options)
         },
         discovery("static") { .addresses(try $0.configuration.settings.list("discovery.addresses")) },
-        directSink("journald") { JournaldSink(identifier: $0.daemon, fallback: StandardErrorSink(format: .text)) },
+        directSink("journald") { context in
+            guard Platform.supportsSystemd else {
+                throw SettingsProblem("tracing.sink", "is journald, which needs Linux: use auto, stderr or json")
+            }
+            return JournaldSink(identifier: context.daemon, fallback: StandardErrorSink(format: .text))
+        },
         directSink("stderr") { _ in StandardErrorSink(format: .text) },
         directSink("json") { _ in StandardErrorSink(format: .json) },
     ]

@@ -1,5 +1,5 @@
-import Glibc
 import RaftCore
+import RaftPlatform
 
 /// Sockets that the service manager has opened for this node, with their addresses in the node's settings. They stay
 /// open while the node restarts, so that clients wait instead of being rejected.
@@ -12,6 +12,9 @@ struct InheritedSockets: Hashable, Sendable {
     /// Matches sockets with the addresses in the node's settings.
     /// - Throws: `SettingsError` for a socket that the node would not use. Its clients would wait forever.
     init(_ sockets: [ServiceEnvironment.Socket], _ configuration: NodeSettings) throws(SettingsError) {
+        guard sockets.isEmpty || Platform.supportsSystemd else {
+            throw SettingsError("LISTEN_FDS is set, but socket activation needs Linux: unset it")
+        }
         for socket in sockets {
             let bound = try Self.listeningAddress(socket)
             switch socket.name {
@@ -102,7 +105,7 @@ struct InheritedSockets: Hashable, Sendable {
         func wrong(_ why: String) -> SettingsError {
             SettingsError("descriptor \(socket.descriptor), which the service manager passes, \(why)")
         }
-        guard option(SO_TYPE, of: socket.descriptor) == Int32(SOCK_STREAM.rawValue),
+        guard option(SO_TYPE, of: socket.descriptor) == Platform.streamSocket,
             option(SO_ACCEPTCONN, of: socket.descriptor) == 1
         else { throw wrong("is not a listening stream socket: its unit must have ListenStream= and Accept=no") }
         var storage = sockaddr_storage()

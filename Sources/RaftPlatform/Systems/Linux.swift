@@ -84,8 +84,14 @@ package enum Platform: OperatingSystem {
 
     package static var streamSocket: CInt { CInt(SOCK_STREAM.rawValue) }
 
-    package static func makeSocket(family: CInt) -> CInt {
-        socket(family, streamSocket | CInt(SOCK_NONBLOCK.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
+    package static func makeSocket(family: CInt) -> CInt { makeSocket(family: family, type: streamSocket) }
+
+    package static func makeDatagramSocket(family: CInt) -> CInt {
+        makeSocket(family: family, type: CInt(SOCK_DGRAM.rawValue))
+    }
+
+    private static func makeSocket(family: CInt, type: CInt) -> CInt {
+        socket(family, type | CInt(SOCK_NONBLOCK.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
     }
 
     package static var hasAbstractSockets: Bool { true }
@@ -172,6 +178,7 @@ package enum Platform: OperatingSystem {
 
     // MARK: The process
 
+    package static var supportsSystemd: Bool { true }
     package static var executablePath: String? { "/proc/self/exe" }
 
     package static var executable: (size: Int64, changed: timespec)? {

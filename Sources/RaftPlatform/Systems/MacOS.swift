@@ -65,8 +65,11 @@ package enum Platform: OperatingSystem {
 
     package static var streamSocket: CInt { SOCK_STREAM }
 
-    package static func makeSocket(family: CInt) -> CInt {
-        let descriptor = socket(family, SOCK_STREAM, 0)
+    package static func makeSocket(family: CInt) -> CInt { makeSocket(family: family, type: SOCK_STREAM) }
+    package static func makeDatagramSocket(family: CInt) -> CInt { makeSocket(family: family, type: SOCK_DGRAM) }
+
+    private static func makeSocket(family: CInt, type: CInt) -> CInt {
+        let descriptor = socket(family, type, 0)
         guard descriptor >= 0 else { return -1 }
         // These cannot fail for a new socket.
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
@@ -125,6 +128,8 @@ package enum Platform: OperatingSystem {
     package static func preferWriters(_ attributes: inout pthread_rwlockattr_t) {}
 
     // MARK: The process
+
+    package static var supportsSystemd: Bool { false }
 
     package static var executablePath: String? {
         var image = Dl_info()

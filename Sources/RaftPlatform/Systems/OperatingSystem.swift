@@ -52,6 +52,8 @@ protocol OperatingSystem {
     static var streamSocket: CInt { get }
     /// Creates a non-blocking stream socket that child processes do not inherit.
     static func makeSocket(family: CInt) -> CInt
+    /// Creates a non-blocking datagram socket that child processes do not inherit.
+    static func makeDatagramSocket(family: CInt) -> CInt
     /// Whether a Unix domain socket can have a name without a file.
     static var hasAbstractSockets: Bool { get }
     /// Asks a TCP listener to hold a connection back until its first bytes arrive. A failure is ignored.
@@ -92,6 +94,8 @@ protocol OperatingSystem {
 
     // MARK: The process
 
+    /// Whether systemd and journald exist for this system. A host need not run them.
+    static var supportsSystemd: Bool { get }
     /// A path that opens this program's file.
     static var executablePath: String? { get }
     /// The size of this program's file, and the time of its last change.

@@ -1,6 +1,5 @@
-#if os(Linux)
-import Glibc
 import RaftNetwork
+import RaftPlatform
 
 /// The datagram socket on which a service manager receives the messages of sd_notify(3), a few lines of text each. The
 /// protocol is small and stable, so the node does not need a library for it.
@@ -23,8 +22,7 @@ final class NotifySocket: Sendable {
         guard path.utf8.count > 1, path.hasPrefix("/") || path.hasPrefix("@") else { return nil }
         let isAbstract = path.hasPrefix("@")
         address = UnixSocketAddress(isAbstract ? String(path.dropFirst()) : path, isAbstract: isAbstract)
-        let type = CInt(SOCK_DGRAM.rawValue) | CInt(SOCK_NONBLOCK.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
-        descriptor = socket(AF_UNIX, type, 0)
+        descriptor = Platform.makeDatagramSocket(family: AF_UNIX)
         guard descriptor >= 0 else { return nil }
     }
 
@@ -38,4 +36,3 @@ final class NotifySocket: Sendable {
         return errno == EAGAIN || errno == ENOBUFS ? .full : .failed
     }
 }
-#endif

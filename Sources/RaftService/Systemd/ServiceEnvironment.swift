@@ -1,5 +1,4 @@
-#if os(Linux)
-import Glibc
+import RaftPlatform
 
 /// The data that the service manager passes to this process: where to report the node's state (sd_notify(3)), the
 /// watchdog timeout (sd_watchdog_enabled(3)), and open sockets (sd_listen_fds(3)).
@@ -60,4 +59,3 @@ package struct ServiceEnvironment: Hashable, Sendable {
         }
     }
 }
-#endif

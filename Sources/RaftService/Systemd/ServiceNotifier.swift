@@ -1,4 +1,3 @@
-#if os(Linux)
 import RaftPlatform
 import Synchronization
 
@@ -81,4 +80,3 @@ enum ServiceAlarm {
     static let watchdog: UInt64 = 3
     static let status: UInt64 = 4
 }
-#endif

@@ -1,4 +1,3 @@
-#if os(Linux)
 package import RaftCore
 import RaftPlatform
 package import RaftTracing
@@ -192,4 +191,3 @@ extension Raft {
             })
     }
 }
-#endif
