@@ -6,7 +6,9 @@ import RaftPlatform
 @main
 enum Program {
     static func main() async {
+        #if os(Linux)
         if var lockGuard = LockGuard(arguments: CommandLine.arguments) { lockGuard.run() }
+        #endif
         // If the reader of the output has closed it, `write` returns an error instead of ending the process.
         signal(SIGPIPE, SIG_IGN)
         ProcessSetup.run()

@@ -1,3 +1,7 @@
+#ifndef __linux__
+#error "The trait Etcd needs Linux: build without it, or in a container."
+#endif
+
 #include <crypt.h>
 #include <stdbool.h>
 #include <stdlib.h>

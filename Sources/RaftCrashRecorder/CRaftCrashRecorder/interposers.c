@@ -1,6 +1,10 @@
 // The calls that change files, each passed on to libc, unless it is to fail, and noted when it succeeded. What bypasses
 // these names (stdio, shared maps, io_uring, raw system calls) is not seen; whoever replays a recording must compare
 // its end with the directory and so find out.
+#ifndef __linux__
+#error "RaftCrashRecorder and the tests of swift-raft need Linux: build one product, as in swift build --product raftd."
+#endif
+
 #undef _FORTIFY_SOURCE
 #define _FORTIFY_SOURCE 0
 #define _GNU_SOURCE

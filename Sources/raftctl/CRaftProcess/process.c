@@ -1,6 +1,7 @@
 #define _GNU_SOURCE
 #include "CRaftProcess.h"
 
+#ifdef __linux__
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -42,3 +43,4 @@ pid_t raft_start_child(char *const arguments[], pid_t group) {
     close(failure[0]);
     return error == 0 ? child : -error;
 }
+#endif

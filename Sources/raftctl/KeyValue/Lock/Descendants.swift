@@ -1,3 +1,4 @@
+#if os(Linux)
 import RaftPlatform
 
 /// The processes that this process has started, directly or not. It must adopt orphans, or they would escape.
@@ -64,3 +65,4 @@ enum Descendants {
         return fields.count > 2 ? pid_t(String(decoding: fields[2], as: UTF8.self)) : nil
     }
 }
+#endif

@@ -1,3 +1,4 @@
+#if os(Linux)
 import CRaftProcess
 import RaftPlatform
 import Synchronization
@@ -133,3 +134,4 @@ final class GuardedCommand: Sendable {
             .failed, "the process that supervises the command cannot be started: \(SystemError(code: error))")
     }
 }
+#endif

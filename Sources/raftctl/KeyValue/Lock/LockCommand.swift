@@ -52,6 +52,7 @@ struct LockCommand: AsyncParsableCommand {
         }
     }
 
+    #if os(Linux)
     func run() async throws {
         let guarded = try GuardedCommand(command, grace: timeToLive.duration / 10)
         let end = try await global.withKeyValue { calls in
@@ -89,4 +90,12 @@ struct LockCommand: AsyncParsableCommand {
             }
         }
     }
+    #else
+    func run() async throws {
+        throw Failure(
+            .usage,
+            "lock needs Linux, where it can terminate all descendants of its command: run it in a container, or call "
+                + "withLock in Swift")
+    }
+    #endif
 }

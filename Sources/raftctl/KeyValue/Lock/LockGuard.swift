@@ -1,3 +1,4 @@
+#if os(Linux)
 import CRaftProcess
 import RaftPlatform
 
@@ -156,3 +157,4 @@ struct LockGuard {
         exit(code)
     }
 }
+#endif
