@@ -4,6 +4,7 @@ import PackageDescription
 // This is a package of its own, so that swift-raft does not depend on a web framework.
 let package = Package(
     name: "Servers",
+    platforms: [.macOS(.v15)],
     dependencies: [
         .package(name: "swift-raft", path: "../..", traits: ["SQLite"]),
         .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),

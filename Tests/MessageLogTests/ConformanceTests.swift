@@ -1,13 +1,20 @@
 import MessageLog
-import RaftCrashRecorder
 import RaftTesting
 import TestHelpers
 import Testing
 
+#if os(Linux)
+import RaftCrashRecorder
+#endif
+
 @Test("The message log conforms, also with power cuts, a full disk and corruption", .slow)
 func conformance() async throws {
     var options = StoredStateMachineConformanceOptions()
+    #if os(Linux)
     options.recorder = .systemCalls
+    #else
+    options.recorder = nil  // The checks that need it are skipped.
+    #endif
     let suite = StoredStateMachineConformance(
         options: options, make: { directory in MessageLog(in: directory + "/messages") },
         command: { random in

@@ -42,6 +42,8 @@ package struct PackageTemplate: Sendable {
         var products: [String]
         /// Products of swift-raft that its test needs besides.
         var testProducts: [String]
+        /// Whether its test injects faults with `RaftCrashRecorder`, which needs Linux.
+        var usesCrashRecorder = false
         /// Products of swift-raft that the daemon needs besides `RaftdModules`.
         var daemonProducts: [String] = []
         /// Whether the module and its test need swift-nio.
@@ -166,6 +168,10 @@ package struct PackageTemplate: Sendable {
         let nioProducts = (parts.usesNIO ? ["NIOCore", "NIOPosix"] : []).map {
             ".product(name: \"\($0)\", package: \"swift-nio\")"
         }
+        let recorder =
+            #".product(name: "RaftCrashRecorder", package: "\#(dependency.identity)", "#
+            + "condition: .when(platforms: [.linux]))"
+        let otherTestProducts = nioProducts + (parts.usesCrashRecorder ? [recorder] : [])
         let packages = ([dependency.declaration] + nio).map { "\n        \($0)," }.joined()
         return """
             // swift-tools-version: 6.2
@@ -173,6 +179,7 @@ package struct PackageTemplate: Sendable {
 
             let package = Package(
                 name: "\(name)",
+                platforms: [.macOS(.v15)],
                 products: [
                     .library(name: "\(type)Plugin", targets: ["\(type)Plugin"]),
                     .executable(name: "\(name)-daemon", targets: ["\(name)-daemon"]),
@@ -192,7 +199,7 @@ package struct PackageTemplate: Sendable {
                     .testTarget(
                         name: "\(type)PluginTests",
                         dependencies: [
-                            "\(type)Plugin",\(products(parts.products + parts.testProducts, nioProducts))
+                            "\(type)Plugin",\(products(parts.products + parts.testProducts, otherTestProducts))
                         ]),
                 ])
 
@@ -214,7 +221,7 @@ package struct PackageTemplate: Sendable {
 
         ## Build and test
 
-        You need Linux, Swift 6.3, and some packages of Debian:
+        You need Swift 6.3 and some libraries. On macOS, run `brew install lmdb pkgconf`; on Debian:
 
         ```sh
         sudo apt-get install \(Self.libraries)
@@ -337,8 +344,10 @@ package struct PackageTemplate: Sendable {
 
     /// The checkout of swift-raft whose build folder holds this program, or else the address of swift-raft.
     static var defaultPackage: String {
-        let program = Platform.executablePath.flatMap { try? FileManager.default.destinationOfSymbolicLink(atPath: $0) }
-        return program.flatMap { checkout(ofProgram: $0) } ?? address
+        guard let path = Platform.executablePath else { return address }
+        // The path is a link only on Linux.
+        let program = (try? FileManager.default.destinationOfSymbolicLink(atPath: path)) ?? path
+        return checkout(ofProgram: program) ?? address
     }
 
     /// Returns the checkout of swift-raft that has `path` in a build folder, such as `.build`; nil if there is none.

@@ -3,7 +3,7 @@ extension PackageTemplate {
     var storage: Parts {
         Parts(
             summary: "A storage for the log of a node",
-            products: ["RaftCore", "RaftFiles"], testProducts: ["RaftTesting", "RaftCrashRecorder"],
+            products: ["RaftCore", "RaftFiles"], testProducts: ["RaftTesting"], usesCrashRecorder: true,
             source: """
                 import RaftCore
                 import RaftFiles
@@ -59,15 +59,22 @@ extension PackageTemplate {
                 """,
             test: """
                 import RaftCore
-                import RaftCrashRecorder
                 import RaftTesting
                 import Testing
                 import \(type)Plugin
 
+                #if os(Linux)
+                import RaftCrashRecorder
+                #endif
+
                 @Test("The storage passes the conformance suite, also when it is killed or fails at any system call")
                 func conformance() async throws {
                     var options = StorageConformanceOptions()
+                    #if os(Linux)
                     options.recorder = .systemCalls
+                    #else
+                    options.recorder = nil  // The checks that need it are skipped.
+                    #endif
                     let suite = StorageConformance(options: options) { directory in
                         try \(type)Storage.provider(in: directory).open(StorageContext(node: 1, clusterName: "test"))
                     }

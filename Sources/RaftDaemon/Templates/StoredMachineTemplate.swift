@@ -5,7 +5,7 @@ extension PackageTemplate {
     var storedMachine: Parts {
         Parts(
             summary: "A state machine that keeps its state on disk",
-            products: ["RaftCore", "RaftFiles"], testProducts: ["RaftTesting", "RaftCrashRecorder"],
+            products: ["RaftCore", "RaftFiles"], testProducts: ["RaftTesting"], usesCrashRecorder: true,
             stem: "MessageLog",
             source: String(decoding: PackageResources.MessageLog_swift, as: UTF8.self),
             otherSources: [
@@ -13,15 +13,22 @@ extension PackageTemplate {
                 ("MessageFolder.swift", String(decoding: PackageResources.MessageFolder_swift, as: UTF8.self)),
             ],
             test: #"""
-                import RaftCrashRecorder
                 import RaftTesting
                 import Testing
                 import \#(type)Plugin
 
+                #if os(Linux)
+                import RaftCrashRecorder
+                #endif
+
                 @Test("The message log conforms, also with power cuts, a full disk and corruption")
                 func conformance() async throws {
                     var options = StoredStateMachineConformanceOptions()
+                    #if os(Linux)
                     options.recorder = .systemCalls
+                    #else
+                    options.recorder = nil  // The checks that need it are skipped.
+                    #endif
                     let suite = StoredStateMachineConformance(
                         options: options, make: { directory in MessageLog(in: directory + "/messages") },
                         command: { random in
