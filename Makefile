@@ -52,6 +52,12 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 	if [ "$${v:-0}" -ge 253 ]; then echo notify-reload; else echo notify; fi)
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
+ifeq ($(shell uname),Darwin)
+ifneq ($(filter-out help run release deps,$(MAKECMDGOALS)),)
+$(error make $(MAKECMDGOALS) needs Linux: use the dev container. On macOS, there are make run and make release)
+endif
+endif
+
 .PHONY: help run trace test test-all prove switches templates simulations sanitize-thread sanitize-address build-thread \
 	build-address fuzz fuzz-decoders generate sim seeds model soak large raft-check release-check test-system trace-cost budget \
 	build-tools bench lint docs release static install deb deps

@@ -5,13 +5,21 @@
 # ETCD=1 also shows etcd's API, on the ports 23791 to 23793 of loopback.
 # SQL=1 runs the state machine sql instead of the key-value store, with the gateway hrana on the three ports after PORT (8080).
 # BINARIES is the directory of raftd and raftctl.
+#
+# It also runs on macOS, which has bash 3.2 and the tools of BSD.
 set -euo pipefail
 
 binaries=${BINARIES:-.build/release}
 writes=${WRITES:-200}
 directory=$(mktemp -d "${TMPDIR:-/tmp}/raft-demo.XXXXXX")
-declare -A process=() page=()
-started_at=$(date +%s%N)
+# By the id of a node. Process 0 is the writer.
+process=() page=()
+if [[ $(date +%N) = *N ]]; then
+    now() { perl -MTime::HiRes=time -e 'printf "%.0f", time * 1e9'; }
+else
+    now() { date +%s%N; }
+fi
+started_at=$(now)
 
 say() { printf '\n== %s\n' "$*"; }
 fail() {
@@ -51,9 +59,9 @@ ctl() { "$binaries/raftctl" --timeout 10s "$@"; }
 # field ID NAME: prints a field of a node's status (not of its inner objects), or nothing if the node does not respond.
 field() {
     { "$binaries/raftctl" --endpoint "$(endpoint "$1")" --no-follow --timeout 1s --output json status 2>/dev/null || true; } |
-        sed -E ':inner; s/(.)\{[^{}]*\}/\1/; t inner' | sed -nE 's/.*"'"$2"'": *"?([A-Za-z0-9_]+)"?[,}].*/\1/p'
+        sed -E -e :inner -e 's/(.)\{[^{}]*\}/\1/' -e 't inner' | sed -nE 's/.*"'"$2"'": *"?([A-Za-z0-9_]+)"?[,}].*/\1/p'
 }
-milliseconds() { echo $((($(date +%s%N) - $1) / 1000000)); }
+milliseconds() { echo $((($(now) - $1) / 1000000)); }
 
 uses_etcd() { [ "${ETCD:-0}" = 1 ]; }
 # post ID PATH JSON PATTERN: shows a call of etcd's API at a node, and its answer, which must match. A watch has no end, so
@@ -93,7 +101,7 @@ if uses_sql; then
             statements+=("INSERT INTO demo VALUES ('key-$number', 'value-$number')")
         done
         answer=$(hrana "${survivors[0]}" . "${statements[@]}")
-        [ "$(grep -o '"affected_row_count":1' <<<"$answer" | wc -l)" = ${#statements[@]} ] || fail "a write was not acknowledged"
+        [ "$(grep -o '"affected_row_count":1' <<<"$answer" | wc -l)" -eq ${#statements[@]} ] || fail "a write was not acknowledged"
     }
     stop_writer() { :; }
     list() { ctl sql 'SELECT key, value FROM demo WHERE key LIKE ?' "$1%" | awk -v OFS='\t' 'NR > 1 { print $1, $2 }'; }
@@ -101,13 +109,13 @@ else
     module=keyvalue
     transact() {
         local answer
-        echo "$1" >&"$requests" && read -r answer <&"$answers" && [[ $answer = succeeded* ]] || fail "$1 was not acknowledged"
+        echo "$1" >&7 && read -r answer <&8 && [[ $answer = succeeded* ]] || fail "$1 was not acknowledged"
     }
     start_writer() {
         mkfifo "$directory/requests" "$directory/answers"
         "$binaries/raftctl" --timeout 10s txn --each-line <"$directory/requests" >"$directory/answers" &
-        process[writer]=$!
-        exec {requests}>"$directory/requests" {answers}<"$directory/answers"
+        process[0]=$!
+        exec 7>"$directory/requests" 8<"$directory/answers"
         transact "get key-1"
     }
     write_keys() {
@@ -115,9 +123,9 @@ else
         for ((number = $1; number <= $2; number++)); do transact "put key-$number value-$number"; done
     }
     stop_writer() {
-        exec {requests}>&- {answers}<&-
-        wait "${process[writer]}"
-        unset 'process[writer]'
+        exec 7>&- 8<&-
+        wait "${process[0]}"
+        unset 'process[0]'
     }
     list() { ctl list "$@"; }
 fi
@@ -176,7 +184,7 @@ for id in 1 2 3; do [ "$id" = "$leader" ] || survivors+=("$id"); done
 
 say "Write $writes keys, one at a time; each is acknowledged when a majority has stored it on disk"
 start_writer
-before=$(date +%s%N)
+before=$(now)
 write_keys 1 "$writes"
 wrote_in=$(milliseconds "$before")
 echo "all were acknowledged, in $wrote_in ms"
@@ -189,7 +197,7 @@ fi
 
 say "Kill the leader, node $leader, with SIGKILL"
 old=$leader
-before=$(date +%s%N)
+before=$(now)
 kill -KILL "${process[$old]}"
 wait "${process[$old]}" 2>/dev/null || true
 acknowledged=$((writes + 1))
@@ -201,7 +209,7 @@ echo "node $leader has taken over; the next write was acknowledged after $served
 
 say "Check that no acknowledged write is lost"
 list key- >"$directory/list.txt"
-found=$(wc -l <"$directory/list.txt")
+found=$(grep -c "" "$directory/list.txt" || true)
 [ "$found" = $acknowledged ] || fail "found only $found of $acknowledged keys"
 for number in $(seq 1 $acknowledged); do printf 'key-%s\tvalue-%s\n' "$number" "$number"; done | LC_ALL=C sort >"$directory/expected.txt"
 LC_ALL=C sort "$directory/list.txt" | cmp -s - "$directory/expected.txt" || fail "a key has a wrong value"
@@ -222,7 +230,7 @@ fi
 
 say "Restart node $old and wait until it has caught up"
 target=$(field "$leader" commitIndex)
-before=$(date +%s%N)
+before=$(now)
 start "$old"
 deadline=$((SECONDS + 20))
 while :; do

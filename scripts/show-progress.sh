@@ -6,6 +6,8 @@
 set -uo pipefail
 label=${1:?usage: $0 LABEL COMMAND…}
 shift
+# In bash 3.2, which macOS has, `read` cannot tell a timeout from the end of its input.
+[ "${BASH_VERSINFO[0]}" -ge 4 ] || exec "$@"
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 
