@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks that each module imports only its dependencies in Package.swift. The compiler does not check this reliably.
 Also checks the borders inside RaftCore and raftctl, the purity of RaftSupervisor,
-the door to the operating system, and the number of products.
+the door to the operating system, portability to macOS, and the number of products.
 
 Prints each forbidden import or name as FILE:LINE, and exits with 1 if there is one.
 """
@@ -17,13 +17,12 @@ SYSTEM = {"Swift", "Synchronization", "Glibc", "Darwin", "_Concurrency", "Builti
 # The modules that may import Foundation. Others do not, because it is large.
 FOUNDATION = {"RaftService", "RaftDaemon", "raftd", "raftctl", "raft-bench", "raft-check", "RaftProcesses", "RaftKeyValue",
               "RaftEtcd", "RaftGRDB", "RaftClient", "RaftTracingOTLP"}
-# The folders that are Linux by nature, and so may import Glibc.
-LINUX_BY_NATURE = {"RaftTracingJournald", "Systemd", "RaftCrashRecorder"}
 # The folders that need not compile on macOS.
-LINUX_ONLY = {"RaftDaemon", "RaftdModules", "raftd", "raftctl", "RaftCrashRecorder", "Etcd", "Hrana", "OTLP", "Tools"}
+LINUX_ONLY = {"RaftCrashRecorder"}
 # Names that macOS 15 lacks, or that mean less there. The list has those that are easy to use by mistake.
-NOT_PORTABLE = (r"\b(?:f(?:data)?sync(?=\()|posix_f(?:allocate|advise)|SOCK_(?:STREAM|DGRAM|NONBLOCK|CLOEXEC)|CLOCK_BOOTTIME"
-                r"|st_[amc]tim|InlineArray|FoundationEssentials(?!\)))\b")
+NOT_PORTABLE = (r"\b(?:f(?:data)?sync(?=\()|posix_f(?:allocate|advise)|SOCK_[A-Z]+|RLIMIT_[A-Z]+|CLOCK_BOOTTIME|st_[amc]tim"
+                r"|__rlimit_resource\w*|__sigaction_handler|pipe2|accept4|dlsym(?=\(nil)|FoundationEssentials(?!\))"
+                r"|InlineArray|utf8Span|Task\.immediate\w*|addImmediateTask\w*|withTaskPriorityEscalationHandler)\b")
 # Each product is a choice that a user has to understand. Add a new module to one of them.
 MOST_PRODUCTS = 23
 # The files that extend a part of RaftCore from the folder of a feature. They keep to the borders of that part.
@@ -40,7 +39,8 @@ def code(file):
 
 def swift_files(folder):
     """Returns the Swift files below a folder, and the guests of that folder."""
-    return sorted([*Path(folder).rglob("*.swift"), *map(Path, GUESTS.get(str(folder), []))])
+    own = [file for file in Path(folder).rglob("*.swift") if ".build" not in file.parts]
+    return sorted([*own, *map(Path, GUESTS.get(str(folder), []))])
 
 
 def refuse(folder, pattern, reason):
@@ -63,24 +63,34 @@ def check_imports(target):
 
 
 def is_for_one_system(match):
-    """Returns whether a match is inside of `#if canImport(…)` or `#if os(…)`."""
+    """Returns whether a match is inside of `#if canImport(…)`, `#if os(…)` or `#if Etcd`, a trait for Linux."""
     conditions = []
     for directive, condition in re.findall(r"^ *#(if|endif)\b(.*)", match.string[:match.start()], re.M):
         conditions = conditions + [condition] if directive == "if" else conditions[:-1]
-    return any(re.search(r"\b(canImport|os)\(", condition) for condition in conditions)
+    return any(re.search(r"\b(canImport|os)\(|^ Etcd$", condition) for condition in conditions)
 
 
 def check_door():
     """Checks that only RaftPlatform imports the C library. Plugins cannot see that module, so they name both systems."""
     libraries = {"Glibc", "Darwin"}
     for folder in ["Sources", "Tools"]:
-        refuse(folder, IMPORT, lambda m, file: m[1] in libraries and not {"Systems", *LINUX_BY_NATURE} & set(file.parts)
+        refuse(folder, IMPORT, lambda m, file: m[1] in libraries and not {"Systems", *LINUX_ONLY} & set(file.parts)
                and f"do not import {m[1]}: RaftPlatform exports it")
-    refuse("Plugins", IMPORT, lambda m, _: m[1] in libraries and not is_for_one_system(m)
-           and f"use File of RaftFiles, or put the import behind #if canImport({m[1]})")
-    for folder in ["Sources", "Plugins"]:
+    for folder in ["Plugins", "Examples"]:
+        refuse(folder, IMPORT, lambda m, _: m[1] in libraries and not is_for_one_system(m)
+               and f"use File of RaftFiles, or put the import behind #if canImport({m[1]})")
+    for folder in ["Sources", "Plugins", "Examples"]:
         refuse(folder, NOT_PORTABLE, lambda m, file: not LINUX_ONLY & set(file.parts) and not is_for_one_system(m)
                and f"{m[0]} differs or is missing on macOS: use Platform or File, or put it behind #if")
+
+
+def check_manifests():
+    """Checks that the manifests of examples, guides and templates name macOS, or SwiftPM there rejects swift-raft."""
+    for file in sorted(file for folder in ["Sources", "Plugins", "Examples"] for file in Path(folder).rglob("*")):
+        if file.suffix in {".swift", ".md"} and ".build" not in file.parts:
+            text = file.read_text()
+            if "let package = Package(" in text and "platforms: [.macOS(.v15)]" not in text:
+                failures.append(f"{file}: the manifest needs `platforms: [.macOS(.v15)]`")
 
 
 def check_core():
@@ -135,6 +145,7 @@ for target in manifest["targets"]:
     if target["type"] != "test":
         check_imports(target)
 check_door()
+check_manifests()
 check_core()
 check_engine()
 check_supervisor()
