@@ -39,18 +39,26 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: ${{ matrix.command }}
 
-  # The libraries, as a user's package builds them. The daemon, the tools and the tests need Linux.
+  # What a developer builds and runs on a Mac. The tools and our tests need Linux. This job has not run yet.
   macos:
-    runs-on: macos-latest
-    timeout-minutes: 60
+    runs-on: macos-26
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: brew install lmdb pkgconf
-      - name: Build the libraries
+      - name: Build raftd and raftctl, and fail over a cluster of three
+        run: make run
+      - name: Build and test a package of raftd new
         run: |
-          for target in RaftService RaftKeyValue RaftGRDB RaftStorageSQLite RaftSimulation RaftTracingJournald; do
+          .build-test/debug/raftd new stored-machine my-log
+          swift test --package-path my-log
+      - name: Build the server examples
+        run: swift build --package-path Examples/Servers
+      - name: Build the libraries and the programs with SQLite and TLS
+        run: |
+          for target in raftd raftctl RaftGRDB RaftSimulation; do
             swift build --traits default,SQLite,TLS --target "$target"
           done
       - name: Run the examples of the README twice, to see that they keep their state
