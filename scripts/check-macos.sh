@@ -22,7 +22,7 @@ fi
 
 # One header, preprocessed for macOS, without the compiler's own macros.
 printf '#include <%s.h>\n' dlfcn errno fcntl limits poll pthread signal stdio stdlib string time unistd netinet/{in,tcp} \
-    malloc/malloc sys/{socket,stat,ucred,un} |
+    malloc/malloc sys/{ioctl,socket,stat,ucred,un} |
     clang -E -dD -P -fno-blocks -target x86_64-apple-macos15 -nostdlibinc -isystem "$headers" - |
     grep -vE '^#(define|undef) (__|_LP64|TARGET_|OBJC_)' >"$work/darwin.h"
 echo 'module CDarwin [system] { header "darwin.h" export * }' >"$work/module.modulemap"
@@ -35,6 +35,8 @@ public var errno: Int32 { get { 0 } set {} }
 public func open(_ path: UnsafePointer<CChar>, _ flags: Int32, _ mode: mode_t = 0) -> Int32 { 0 }
 public func fcntl(_ file: Int32, _ command: Int32, _ argument: Int32 = 0) -> Int32 { 0 }
 public func fcntl(_ file: Int32, _ command: Int32, _ argument: UnsafeMutableRawPointer) -> Int32 { 0 }
+public func ioctl(_ file: Int32, _ request: UInt, _ argument: UnsafeMutableRawPointer) -> Int32 { 0 }
+public var TIOCGWINSZ: UInt { 0x4008_7468 }
 public var S_IFMT: mode_t { 0o170000 }
 public var S_IFREG: mode_t { 0o100000 }
 public var CLOCK_REALTIME: clockid_t { _CLOCK_REALTIME }
