@@ -38,7 +38,8 @@ package struct DurationText: LosslessStringConvertible, Hashable, Sendable {
     /// The duration in the largest unit that needs no fraction.
     package var description: String {
         guard nanoseconds > 0 else { return "0s" }
-        let unit = Self.units.last { nanoseconds % $0.nanoseconds == 0 && $0.name != "µs" } ?? Self.units[0]
+        let exact = Self.units.last { nanoseconds % $0.nanoseconds == 0 && $0.name != "µs" }
+        let unit = exact ?? Self.units[0]
         return "\(nanoseconds / unit.nanoseconds)\(unit.name)"
     }
 }

@@ -137,7 +137,7 @@ actor OpenTransaction {
         }
     }
 
-    private func read<Value>(_ body: (SQLConnection) throws -> Value) async throws -> Value {
+    private func read<Value: Sendable>(_ body: (SQLConnection) throws -> Value) async throws -> Value {
         try await perform {
             if case .new = phase {
                 try await pinSnapshot()
@@ -283,7 +283,11 @@ actor OpenTransaction {
     }
 
     /// Runs work in the draft, during which the holder does not count as idle.
-    private func holding<Value>(_ lock: WriteLock<SQLiteMachine>, _ body: () throws -> Value) async throws -> Value {
+    ///
+    /// Here and in `read`, Swift 6.2 reports a data race on `body` unless `Value` is `Sendable`.
+    private func holding<Value: Sendable>(_ lock: WriteLock<SQLiteMachine>, _ body: () throws -> Value) async throws
+        -> Value
+    {
         try await lock.perform { try cancellation.run(body) }
     }
 
