@@ -389,6 +389,7 @@ struct VerifyTests {
         #expect(disk.numbers == [1, 2, 3])
         #expect(try trio.statesSetAside(by: 3) == 1)
         #expect(try await trio.problems().map(\.severity) == [.warning])
+        #expect(try await trio.client.clusterView().reports.allSatisfy { $0.architecture != nil })
 
         disk.change { $0.committed.numbers[1] = 9 }
         let begun = try await trio[3].backup(.stale)

@@ -32,7 +32,7 @@ package final class SupervisorRunner: Sendable {
     /// The state that other threads use too.
     private struct Shared {
         var inbox = Inbox()
-        var host = HostState()
+        var host: HostState
         var probes: Probes
         var certificates: [Certificates] = []
         var gatewayProblems: (@Sendable () -> [RaftProblem])?
@@ -76,7 +76,15 @@ package final class SupervisorRunner: Sendable {
         self.clock = clock
         progress = LivenessMonitor(raft, clock: clock)
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
-        shared = Mutex(Shared(probes: Probes(raft.options)))
+        var host = HostState()
+        #if arch(arm64)
+        host.architecture = "arm64"
+        #elseif arch(x86_64)
+        host.architecture = "x86-64"
+        #else
+        host.architecture = "other"
+        #endif
+        shared = Mutex(Shared(host: host, probes: Probes(raft.options)))
         work = Mutex(
             Work(
                 supervisor: Supervisor(of: raft, discovery: discoverer?.options(of: raft)),

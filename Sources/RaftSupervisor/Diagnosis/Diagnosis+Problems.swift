@@ -257,7 +257,8 @@ extension Diagnosis {
                 Problem(
                     kind: .refusalsDiverged, severity: .critical, node: nil,
                     message: "node \(first.refusedBy) has refused the command of entry \(first.index), and node "
-                        + "\(first.appliedBy) has applied it, so their states may have diverged",
+                        + "\(first.appliedBy) has applied it, so their states may have diverged"
+                        + architectureHint(among: [first.refusedBy, first.appliedBy]),
                     advice: "stop an upgrade that is under way, and see “Diverged states” in the guide "
                         + "“Troubleshooting”; a comparison that finds equal states clears this alarm",
                     command: "raftctl verify"))

@@ -15,8 +15,8 @@ extension Diagnosis {
         let rollout = isMixed ? "pause the rollout and restart no node, because either release may be right. Then " : ""
         let undecided = Problem(
             kind: .stateDiverged, severity: .critical, node: nil,
-            message:
-                "the states of the members have diverged and none has a majority, so clients may get wrong answers",
+            message: "the states of the members have diverged and none has a majority, so clients may get wrong answers"
+                + architectureHint(among: members.map(\.id)),
             advice: "\(rollout)compare the states while all members run. If there is still no majority, "
                 + "\(Self.choice). Until then, a voter that falls behind the log gets a snapshot only if the quorum "
                 + "needs it, because that replaces its state: \(Self.guide)",
@@ -26,18 +26,46 @@ extension Diagnosis {
 
     private func problem(of verdict: StateAudit.Verdict) -> Problem {
         let node = verdict.node
+        let hint = architectureHint(for: verdict)
         guard verdict.phase != .released else {
             return Problem(
                 kind: .stateRepaired, severity: .warning, node: node,
-                message: "the state of node \(node) had diverged at entry \(verdict.foundAt), and is equal again",
+                message:
+                    "the state of node \(node) had diverged at entry \(verdict.foundAt), and is equal again\(hint)",
                 advice: "find the cause in its file diverged-*.backup, take a new backup, and then clear this "
                     + "warning: \(Self.guide)", command: "raftctl verify --clear", remedy: .clear)
         }
         let (advice, command, remedy) = remedy(for: verdict)
         return Problem(
             kind: .stateDiverged, severity: .critical, node: node,
-            message: "node \(node) is quarantined, because its state has diverged at entry \(verdict.foundAt)",
+            message: "node \(node) is quarantined, because its state has diverged at entry \(verdict.foundAt)\(hint)",
             advice: advice, command: command, remedy: remedy)
+    }
+
+    /// Returns a clause that names the architectures of some members as a possible cause; empty unless they differ.
+    ///
+    /// The same source code can compute other floating-point results on another architecture.
+    func architectureHint(among nodes: [NodeID]) -> String {
+        let known = members.compactMap { nodes.contains($0.id) ? $0.report : nil }
+        let names = Set(known.compactMap(\.architecture)).sorted()
+        guard names.count > 1 else { return "" }
+        let groups = names.map { name in
+            let ids = known.filter { $0.architecture == name }.map(\.status.node)
+            return "\(name) on \(ids.count == 1 ? "node" : "nodes") \(Self.list(ids))"
+        }
+        return "; different architectures are a possible cause (\(groups.joined(separator: "; ")))"
+    }
+
+    private func architectureHint(for verdict: StateAudit.Verdict) -> String {
+        guard let architecture = members.first(where: { $0.id == verdict.node })?.report?.architecture else {
+            return ""
+        }
+        // A voter that has the same architecture and has not diverged points to another cause.
+        let hasCounterexample = members.contains { row in
+            row.votes && row.report?.architecture == architecture
+                && !membership.audit.verdicts.contains { $0.node == row.id }
+        }
+        return hasCounterexample ? "" : architectureHint(among: members.map(\.id))
     }
 
     private func remedy(for verdict: StateAudit.Verdict) -> (advice: String, command: String, code: Problem.Remedy?) {

@@ -14,6 +14,7 @@ package struct HostState: Sendable {
     // These go into the node's report, where `MemberReport` describes them.
     package var founders: [NodeID]?
     package var deployment: Deployment?
+    package var architecture: String?
     package var problems: [ReportedProblem] = []
     package var gauges: [ReportedGauge] = []
     package var usedBytes: UInt64?
@@ -30,6 +31,7 @@ package struct HostState: Sendable {
         report.openGateways = open.isEmpty ? nil : open
         report.founders = founders
         report.deployment = deployment
+        report.architecture = architecture
         report.problems = problems
         report.gauges = gauges
         report.usedBytes = usedBytes

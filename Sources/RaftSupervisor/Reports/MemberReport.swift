@@ -67,6 +67,8 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var freeBytes: UInt64?
     /// The way in which its daemon runs; nil if the node is embedded.
     package var deployment: Deployment?
+    /// The architecture for which its program was compiled, such as `arm64`; nil if it is not known.
+    package var architecture: String?
     /// The times of the cluster's last snapshot, backup and comparison, as far as it knows.
     package var maintenance: MaintenanceTimes?
     /// The latest report of the cluster's archiver; nil if it knows of none.
