@@ -39,6 +39,22 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: ${{ matrix.command }}
 
+  # The oldest Swift that Package.swift admits. This job has not run yet.
+  oldest-swift:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: swift:6.2-noble
+      options: --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: scripts/install-packages.sh make python3 curl procps
+      - run: make deps
+      - run: swift build --traits default,TLS,Etcd,SQLite
+      - run: BINARIES=.build/debug scripts/run-demo.sh
+
   # What a developer builds and runs on a Mac. The tools and our tests need Linux. This job has not run yet.
   macos:
     runs-on: macos-26

@@ -4,7 +4,7 @@
 # usage: Tests/EndToEnd/packaging/check.sh [PART...]    by default all parts
 #
 #   alerts       promtool accepts the alerts, and they fire when their cases say so
-#   workflow     actionlint accepts the workflows
+#   workflow     actionlint accepts the workflows, and they have the right versions of Swift
 #   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
 #   hardening    the programs have full RELRO, and their SQLite a stack protector and _FORTIFY_SOURCE
 #   rounding     the pinned SQLite has no fused multiply-add even if the processor has one, and make static warns of one that has
@@ -62,8 +62,12 @@ for part; do
         workflow)
             get actionlint
             check 'actionlint accepts the workflows' actionlint .github/workflows/*.yml
-            check 'the workflows, the dev container and the image have the same Swift' test "$(grep -ho 'swift:[0-9][.0-9]*' \
-                .github/workflows/*.yml .devcontainer/devcontainer.json packaging/Dockerfile | sort -u | wc -l)" = 1
+            versions() { grep -oP 'swift:\K[0-9][.0-9]*' | sort -u; }
+            oldest='/^  oldest-swift:/,/^$/'
+            check 'the job oldest-swift has the Swift that Package.swift asks for' test \
+                "$(sed -n "${oldest}p" .github/workflows/ci.yml | versions)" = "$(sed -n '1s/.*: *//p' Package.swift)"
+            check 'the other jobs, the dev container and the image have the same Swift' test "$(sed "${oldest}d" \
+                .github/workflows/*.yml .devcontainer/devcontainer.json packaging/Dockerfile | versions | wc -l)" = 1
             ;;
         image)
             mkdir "$work/context"
