@@ -60,7 +60,7 @@ endif
 
 .PHONY: help run trace test test-all prove switches templates simulations sanitize-thread sanitize-address build-thread \
 	build-address fuzz fuzz-decoders generate sim seeds model soak large raft-check release-check test-system trace-cost budget \
-	build-tools bench lint docs release static install deb deps
+	cross-check build-tools bench lint docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -186,6 +186,13 @@ test-system: ## Before a release: only real systemd, power failures, full disks 
 release-check test-system:
 	@[ $$UID = 0 ] || { echo "make $@ needs root; Tests/EndToEnd/run skips the tests that do"; exit 1; }
 	@Tests/EndToEnd/run $(if $(filter test-system,$@),-k test_system)
+
+# No part of release-check, because it uses whichever Swift Debian's suite sid has. BINARIES replaces the programs for x86-64.
+cross-check: deps ## More tests: build for arm64 with Debian's Swift, and run mixed clusters under qemu, as root
+	@QUICK='$(QUICK)' scripts/cross-build.sh
+	@$(if $(BINARIES),,scripts/show-progress.sh 'Building raftd and raftctl' bash -c \
+		'for program in raftd raftctl; do $(SWIFT) build $(TEST) --product $$program || exit; done')
+	@Tests/EndToEnd/mix-architectures.py
 
 # Counts the instructions of a proposal with tracing and without, under valgrind: minutes.
 trace-cost: deps ## Speed: measure the cost of tracing
