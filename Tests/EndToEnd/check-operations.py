@@ -4,7 +4,7 @@
 usage: check-operations.py [PART]…
 
   ignored    edited settings without effect are logged once, with a command that has an effect
-  check      `raftd check` and `raftd run` reject the same settings, with exit code 64
+  check      `raftd check` and `raftd run` reject the same settings, with exit code 64, or 1 if `run` lacks a file
   scanner    probes of any port cause few lines, which name their sender, and hide no other sender
   restarts   the shipped alerts see a crash loop in the metrics of a node that answers every scrape; needs promtool
   raftctl    all commands reject an unknown member with exit code 4, and a snapshot has no made-up size
@@ -94,7 +94,9 @@ def check_and_run():
         for settings, words in mistakes:
             for command in "check", "run":
                 ran = raftd(command, settings)
-                check(f"{command} rejects {settings[0][:60]}", ran.returncode == 64 and words in ran.stderr, ran.stderr[-500:])
+                # A missing file may only be late, so the service manager must retry.
+                code = 1 if command == "run" and "/missing" in settings[0] else 64
+                check(f"{command} rejects {settings[0][:60]}", ran.returncode == code and words in ran.stderr, ran.stderr[-500:])
 
 
 def scanner():
