@@ -183,7 +183,7 @@ struct StateDigestsTests {
                 builder.append(.command, term: 1, extensions: [], payload: try StoredList.encoded(number))
             } else {
                 let time = EntryExtensions(leaderTime: 1).encode()
-                builder.append(.session, term: 1, extensions: time, payload: SessionCommand.digest.encode())
+                builder.append(.session, term: 1, extensions: time, payload: ControlCommand.digest.encode())
             }
         }
         let disk = ListDisk()

@@ -48,7 +48,7 @@ final class SessionBench<Machine: StateMachine> {
 
     /// Opens a session with an entry of this time.
     func open(at time: UInt64 = 1, _ limits: SessionLimits = SessionLimits()) -> SessionID {
-        append(.session, EntryExtensions(leaderTime: time), payload: SessionCommand.open(nonce: 7, limits).encode())
+        append(.session, EntryExtensions(leaderTime: time), payload: ControlCommand.open(nonce: 7, limits).encode())
         return SessionID(index: LogIndex(UInt64(log.count)), nonce: 7)
     }
 

@@ -23,7 +23,7 @@ extension Samples {
     /// Returns a record with one entry, which ends a switch of the library.
     static func librarySwitch(at index: LogIndex) -> ArchiveRecord {
         var builder = EntryBatchBuilder(firstIndex: index)
-        builder.append(.session, term: 1, payload: SessionCommand.library(.end(1)).encode())
+        builder.append(.session, term: 1, payload: ControlCommand.library(.end(1)).encode())
         return ArchiveRecord(time: 1, firstIndex: index, entries: builder.finish())
     }
 }

@@ -116,7 +116,7 @@ private func command(_ number: Int, in call: SessionCall? = nil) throws -> Entry
     EntryDraft(.command, extensions: EntryExtensions(call: call).encode(), payload: try List.encoded(number))
 }
 
-private func entry(_ order: SessionCommand) -> EntryDraft {
+private func entry(_ order: ControlCommand) -> EntryDraft {
     EntryDraft(.session, extensions: EntryExtensions(leaderTime: 1).encode(), payload: order.encode())
 }
 

@@ -16,7 +16,7 @@ struct MemberFrames: FuzzTarget {
         let keyed = KeyedCall(try IdempotencyKey("a"), RaftOptions())
         let entries: [(EntryKind, EntryExtensions, [UInt8])] = [
             (.configuration, EntryExtensions(), MembershipCodec.encode(configuration)),
-            (.session, EntryExtensions(leaderTime: 1), SessionCommand.open(nonce: 1, SessionLimits()).encode()),
+            (.session, EntryExtensions(leaderTime: 1), ControlCommand.open(nonce: 1, SessionLimits()).encode()),
             (.command, EntryExtensions(call: call, keyed: keyed), [1]),
         ]
         var messages: [Message] = [

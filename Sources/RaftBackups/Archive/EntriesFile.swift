@@ -30,7 +30,7 @@ package struct LibrarySwitches {
     package mutating func find(in entries: EntryBatch) -> [LogIndex] {
         var found: [LogIndex] = []
         for position in 0..<entries.count where entries.kind(at: position) == .session {
-            guard case .library(.end(let begin)) = entries.sessionOrder(at: position), begin > lastBegin else {
+            guard case .library(.end(let begin)) = entries.controlCommand(at: position), begin > lastBegin else {
                 continue
             }
             lastBegin = begin

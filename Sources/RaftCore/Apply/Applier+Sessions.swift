@@ -33,7 +33,7 @@ extension Applier {
         }
         guard let call = extensions.call else {
             advance(to: index)
-            let order = batch.sessionOrder(at: position)
+            let order = batch.controlCommand(at: position)
             if case .library(let change) = order { return try changeLibrary(change, at: index, proposal) }
             expired += carryOut(order, at: index, proposal)
             state.applied = index
@@ -67,7 +67,8 @@ extension Applier {
         let proposal = removeForwarded(call.serial, of: call.run)
         switch state.sessions.members.begin(call) {
         case .execute:
-            if batch.kind(at: position) == .session, case .reject(let code, let why) = batch.sessionOrder(at: position)
+            if batch.kind(at: position) == .session,
+                case .reject(let code, let why) = batch.controlCommand(at: position)
             {
                 advance(to: index)
                 state.applied = index
@@ -133,7 +134,7 @@ extension Applier {
 
     /// Opens or closes a client session.
     /// - Returns: the number of sessions that were evicted.
-    private func carryOut(_ order: SessionCommand?, at index: LogIndex, _ proposal: Proposal?) -> Int {
+    private func carryOut(_ order: ControlCommand?, at index: LogIndex, _ proposal: Proposal?) -> Int {
         var expired = 0
         let session: SessionID
         switch order {

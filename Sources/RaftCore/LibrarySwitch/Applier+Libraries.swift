@@ -18,7 +18,7 @@ struct LibrarySearch {
 
     mutating func pass(_ batch: EntryBatch, with own: String) {
         for position in 0..<batch.count {
-            if batch.kind(at: position) == .session, case .library(let change) = batch.sessionOrder(at: position) {
+            if batch.kind(at: position) == .session, case .library(let change) = batch.controlCommand(at: position) {
                 use = (try? change.applied(to: use, at: next)) ?? use
             }
             found = use?.admits(own) == true ? found ?? next : nil

@@ -126,6 +126,6 @@ extension StorageError {
     }
     static let unknownExtension = StorageError(
         .tooNew, "it has an extension that only a newer release knows: upgrade this program")
-    static let unknownSessionOrder = StorageError(
-        .tooNew, "it has a session command that only a newer release knows: upgrade this program")
+    static let unknownControlCommand = StorageError(
+        .tooNew, "it has a control command that only a newer release knows: upgrade this program")
 }

@@ -124,9 +124,9 @@ extension EntryBatch {
         guard flags == 0 else { throw .unknownFlags(flags) }
         let extensions = try extensions(of: raw)
         guard kind == .session else { return }
-        guard extensions.leaderTime != nil else { throw .unknownSessionOrder }
+        guard extensions.leaderTime != nil else { throw .unknownControlCommand }
         let length = Int(UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: 24, as: UInt32.self)))
-        _ = try SessionCommand(UnsafeRawBufferPointer(rebasing: raw[(EntryHeader.size + length)...]))
+        _ = try ControlCommand(UnsafeRawBufferPointer(rebasing: raw[(EntryHeader.size + length)...]))
     }
 
     private static func extensions(of raw: UnsafeRawBufferPointer) throws(StorageError) -> EntryExtensions {
@@ -138,7 +138,7 @@ extension EntryBatch {
     }
 
     /// Returns the command of the session entry at `position`; nil if it cannot be read.
-    package func sessionOrder(at position: Int) -> SessionCommand? {
-        withPayload(at: position) { try? SessionCommand($0) }
+    package func controlCommand(at position: Int) -> ControlCommand? {
+        withPayload(at: position) { try? ControlCommand($0) }
     }
 }

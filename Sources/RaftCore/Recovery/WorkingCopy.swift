@@ -99,7 +99,7 @@ package final class WorkingCopy {
                 try applyPart(through: index.previous)
                 throw Halt(at: index, because: StorageError(.tooNew, "entry \(index) cannot be applied: \(error)"))
             }
-            if batch.kind(at: position) == .session, case .library = batch.sessionOrder(at: position) {
+            if batch.kind(at: position) == .session, case .library = batch.controlCommand(at: position) {
                 try applyPart(through: index)
             }
         }

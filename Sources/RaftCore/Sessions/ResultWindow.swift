@@ -13,7 +13,7 @@ package struct SessionResult: Hashable, Sendable {
         case keysFull
         /// The command was not applied, because its idempotency key belongs to the entry at `index`.
         case keyReused
-        /// The leader has rejected the heavy command, with one of `SessionCommand.rejectionCodes` (rule C21).
+        /// The leader has rejected the heavy command, with one of `ControlCommand.rejectionCodes` (rule C21).
         case rejected(RaftError.Code, String)
     }
 
@@ -168,7 +168,7 @@ extension SessionResult {
             writer.write(UInt8(outcome == .keysFull ? 4 : 5))
             writer.writeBlock([])
         case .rejected(let code, let text):
-            writer.write(UInt8(6 + SessionCommand.position(ofRejection: code)))
+            writer.write(UInt8(6 + ControlCommand.position(ofRejection: code)))
             writer.writeBlock(Array(text.utf8))
         }
     }
@@ -189,7 +189,7 @@ extension SessionResult {
         case 4: outcome = .keysFull
         case 5: outcome = .keyReused
         case 6...8:
-            outcome = .rejected(SessionCommand.rejectionCodes[Int(kind) - 6], String(decoding: bytes, as: UTF8.self))
+            outcome = .rejected(ControlCommand.rejectionCodes[Int(kind) - 6], String(decoding: bytes, as: UTF8.self))
         default: throw .outOfBounds(reader.offset)
         }
     }

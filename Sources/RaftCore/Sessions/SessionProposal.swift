@@ -12,7 +12,7 @@ package enum SessionRequest: Hashable, Sendable {
     indirect case library(LibraryChange)
 
     func draft(payload: [UInt8], at time: UInt64, _ options: EngineOptions) -> EntryDraft {
-        let command: SessionCommand
+        let command: ControlCommand
         switch self {
         case .call(let call):
             return EntryDraft(

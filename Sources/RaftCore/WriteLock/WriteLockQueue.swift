@@ -246,7 +246,7 @@ final class WriteLockQueue {
         guard let (call, _, error) = rejections.first else { return false }
         let entry = EntryDraft(
             .session, extensions: EntryExtensions(leaderTime: engine.logTime(at: now), forwarded: call).encode(),
-            payload: SessionCommand.reject(error.code, message: error.message).encode())
+            payload: ControlCommand.reject(error.code, message: error.message).encode())
         guard admission.append(entry, by: .framework, &engine, at: now) else { return false }
         rejections.removeFirst()
         return true

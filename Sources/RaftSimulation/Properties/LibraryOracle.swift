@@ -28,7 +28,7 @@ struct LibraryOracle {
 
     /// Reads the next committed entry, and returns the step of a switch that it is.
     mutating func record(_ entry: EntryBatch) -> CoveragePoint? {
-        guard entry.kind(at: 0) == .session, case .library(let change) = entry.sessionOrder(at: 0) else { return nil }
+        guard entry.kind(at: 0) == .session, case .library(let change) = entry.controlCommand(at: 0) else { return nil }
         let index = entry.firstIndex
         guard let use = uses.last else {
             if case .first(let library) = change { uses.append(Use(used: library, since: index)) }

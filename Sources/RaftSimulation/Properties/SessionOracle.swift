@@ -86,7 +86,7 @@ struct SessionOracle {
         }
         guard extensions.leaderTime != nil else { return }
         if entry.kind(at: 0) == .session {
-            switch entry.sessionOrder(at: 0) {
+            switch entry.controlCommand(at: 0) {
             case .open(let nonce, let limits):
                 self.limits = limits
                 // A session that was used within a sixtieth of the timeout is not evicted.

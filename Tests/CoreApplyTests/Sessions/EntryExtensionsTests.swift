@@ -70,22 +70,22 @@ struct EntryExtensionsTests {
     @Test("Session entries have the documented bytes and are read back; unknown ones are of a newer release (L13)")
     func orders() throws {
         let limits = SessionTableTests.limits(timeout: 1_000_000, sessions: 2, results: 3, resultBytes: 4)
-        let open = SessionCommand.open(nonce: 5, limits)
+        let open = ControlCommand.open(nonce: 5, limits)
         #expect(
             open.encode() == [1, 5, 0, 0, 0, 0, 0, 0, 0, 0x40, 0x42, 0x0F, 0, 0, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 4]
                 + [0, 0, 0])
         for order in [open, .close(Self.call.session), .digest, .retest, .reject(.diskFull, message: "full")] {
-            #expect(try order.encode().withUnsafeBytes { try SessionCommand($0) } == order)
+            #expect(try order.encode().withUnsafeBytes { try ControlCommand($0) } == order)
         }
         for bytes: [UInt8] in [[], [4], [3, 0], [6, 0], [6, 4], [1, 0], open.encode() + [0]] {
-            #expect(throws: StorageError.self) { try bytes.withUnsafeBytes { try SessionCommand($0) } }
+            #expect(throws: StorageError.self) { try bytes.withUnsafeBytes { try ControlCommand($0) } }
         }
     }
 
     @Test(
         "A follower that gets an extension of a newer release writes nothing and stops (L13)",
         arguments: [
-            ([0x90, 0, 0], EntryKind.command, [1]), ([], .session, SessionCommand.close(call.session).encode()),
+            ([0x90, 0, 0], EntryKind.command, [1]), ([], .session, ControlCommand.close(call.session).encode()),
             (EntryExtensions(leaderTime: 1).encode(), .session, [9]),
         ] as [([UInt8], EntryKind, [UInt8])])
     func fenced(extensions: [UInt8], kind: EntryKind, payload: [UInt8]) throws {

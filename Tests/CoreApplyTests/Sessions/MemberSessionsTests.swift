@@ -80,7 +80,7 @@ struct MemberSessionsTests {
         #expect(execute(Self.call(1), in: &sessions) == .repeated(Self.result(1, [1, 2, 3])))
     }
 
-    @Test("A snapshot keeps the code of a leader's rejection (W8, C21)", arguments: SessionCommand.rejectionCodes)
+    @Test("A snapshot keeps the code of a leader's rejection (W8, C21)", arguments: ControlCommand.rejectionCodes)
     func rejection(code: RaftError.Code) throws {
         var table = SessionTable()
         let result = SessionResult(serial: 1, index: 11, outcome: .rejected(code, "no"))

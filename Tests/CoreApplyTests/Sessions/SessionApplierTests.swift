@@ -37,7 +37,7 @@ struct SessionApplierTests {
         let bench = SessionBench(Adder())
         let session = bench.open(SessionTableTests.limits(timeout: 1_000_000))
         let closed = bench.open(SessionTableTests.limits(timeout: 1_000_000))
-        bench.append(.session, EntryExtensions(leaderTime: 1), payload: SessionCommand.close(closed).encode())
+        bench.append(.session, EntryExtensions(leaderTime: 1), payload: ControlCommand.close(closed).encode())
         #expect(try bench.propose(5, call(1, session))?.get().output == 5)
         for call in [call(1, session), call(1, closed), call(1, SessionID(index: 90, nonce: 1))] {
             guard case .failure(let error) = try bench.propose(5, call, at: 2_000_000) else {
@@ -102,14 +102,14 @@ struct SessionApplierTests {
 
     @Test(
         "A rejection that a snapshot covers is still reported as rejected (W8, C21)",
-        arguments: SessionCommand.rejectionCodes)
+        arguments: ControlCommand.rejectionCodes)
     func rejectionInSnapshot(code: RaftError.Code) throws {
         let run = MemberRun(member: TestEngine.member(1), start: 1)
         let call = ForwardedCall(run: run, serial: 1, lowestUnanswered: 1)
         let ahead = SessionBench(Adder())
         ahead.append(
             .session, EntryExtensions(leaderTime: 1, forwarded: call),
-            payload: SessionCommand.reject(code, message: "no").encode())
+            payload: ControlCommand.reject(code, message: "no").encode())
         ahead.apply()
         let behind = SessionBench(Adder())
         let outcomes = DriverBench.Outcomes<Int>()

@@ -69,7 +69,7 @@ struct StoredApplierTests {
         }
 
         func openSession(_ limits: SessionLimits = SessionLimits(), at time: UInt64 = 1) throws -> SessionID {
-            try apply([(.session, EntryExtensions(leaderTime: time), SessionCommand.open(nonce: 7, limits).encode())])
+            try apply([(.session, EntryExtensions(leaderTime: time), ControlCommand.open(nonce: 7, limits).encode())])
             return SessionID(index: last, nonce: 7)
         }
 
@@ -165,7 +165,7 @@ struct StoredApplierTests {
         #expect(disk.now.changedKeys == [0, 2])
         try process.apply(6)
         #expect(disk.now.changedKeys == [0])
-        try process.apply([(.session, EntryExtensions(leaderTime: 1), SessionCommand.close(sessions[0]).encode())])
+        try process.apply([(.session, EntryExtensions(leaderTime: 1), ControlCommand.close(sessions[0]).encode())])
         #expect(disk.now.committed.records.keys.sorted() == [0, 2, 3])
     }
 

@@ -1,23 +1,25 @@
 import RaftMembership
 
-/// The payload of a session entry (kind 4), little-endian: the command (1 byte), then
+/// A replicated command that the node executes itself, instead of passing it to the state machine.
+///
+/// It is the payload of an entry of the kind `session` (4), little-endian: the command (1 byte), then
 ///
 /// 1 open: the session's number (8), timeout (8), sessions (4), results (4), bytes of results (4) ·
 /// 2 close: the session's index (8) and number (8) · 3 digest: nothing · 4 library: a `LibraryChange` ·
 /// 5 scrub: nothing · 6 reject: the reason (1: refused, 2: overloaded, 3: disk full), then a message in UTF-8 ·
 /// 7 retest: nothing.
 ///
-/// A session entry carries the leader's time.
-package enum SessionCommand: Hashable, Sendable {
+/// The entry carries the leader's time.
+package enum ControlCommand: Hashable, Sendable {
     case open(nonce: UInt64, SessionLimits)
     case close(SessionID)
-    /// Has every member compute a digest of its state (rule C16). It changes no session.
+    /// Has every member compute a digest of its state (rule C16).
     case digest
     /// Does the same in the background, for a leader that scrubs the states (rule C19).
     case scrub
     /// Does the same after a mismatch, and has every member test whether its digest is reproducible (rule C16).
     case retest
-    /// Changes the library with which entries are applied (rule C17). It changes no session either.
+    /// Changes the library with which entries are applied (rule C17).
     case library(LibraryChange)
     /// Fails the forwarded call in the entry's extensions, whose heavy command the leader does not append (rule C21).
     case reject(RaftError.Code, message: String)
@@ -84,7 +86,7 @@ package enum SessionCommand: Hashable, Sendable {
             }
             try reader.finish()
         } catch {
-            throw .unknownSessionOrder
+            throw .unknownControlCommand
         }
     }
 }
