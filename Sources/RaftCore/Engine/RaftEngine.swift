@@ -37,16 +37,16 @@ package struct EngineArguments {
 /// the same effects on any computer, which the simulator checks by a replay (rule K5). So only ``step(_:at:)`` changes
 /// an engine; `receive` and `propose` are its shortcuts for the path of a write. `make lint` rejects any other write.
 ///
-/// This file has the state and the entry points; the folders have the rest:
+/// This file has the state and the entry points. The first five folders follow the paper (§) and the dissertation (D§):
 ///
 /// | folder | topics |
 /// |---|---|
-/// | `Election` | votes, terms and roles, promises of voters, leadership transfer |
-/// | `Replication` | a leader appends and sends, a follower receives, the leader commits; heartbeats |
-/// | `Reads` | reads on the leader and on followers, leases |
-/// | `Snapshots` | taking, sending and installing them |
-/// | `Membership` | configurations, changes, learners, removal, formation, versions |
-/// | `Faults` | full or stalled disks, corruption, halts, invalid messages, data loss; eligibility; assertions |
+/// | `Election` | terms and roles, votes and pre-votes, leadership transfer (§5.1, §5.2, D§3.10) |
+/// | `Replication` | a leader appends and sends, a follower receives, the leader commits; heartbeats (§5.3, §5.4) |
+/// | `Membership` | configurations, joint consensus, learners (§6, D§4) |
+/// | `Snapshots` | taking, sending and installing them (§7) |
+/// | `Reads` | reads on the leader and on followers, leases (§8, D§6.4) |
+/// | `Safeguards` | the mechanisms that the dissertation lacks, by the topic that they extend, and `Faults` |
 package struct RaftEngine: Hashable, Sendable {
     package let options: EngineOptions
 
