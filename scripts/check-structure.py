@@ -25,8 +25,6 @@ NOT_PORTABLE = (r"\b(?:f(?:data)?sync(?=\()|posix_f(?:allocate|advise)|SOCK_[A-Z
                 r"|InlineArray|utf8Span|Task\.immediate\w*|addImmediateTask\w*|withTaskPriorityEscalationHandler)\b")
 # Each product is a choice that a user has to understand. Add a new module to one of them.
 MOST_PRODUCTS = 23
-# The files that extend a part of RaftCore from the folder of a feature. They keep to the borders of that part.
-GUESTS = {"Sources/RaftCore/Apply": ["Sources/RaftCore/LibrarySwitch/Applier+Libraries.swift"]}
 
 IMPORT = r"^[ \t]*(?:(?:@\w+(?:\([^)]*\))?|public|package|internal|private) )*import (?:[a-z]+ )?(\w+)"
 failures = []
@@ -38,9 +36,8 @@ def code(file):
 
 
 def swift_files(folder):
-    """Returns the Swift files below a folder, and the guests of that folder."""
-    own = [file for file in Path(folder).rglob("*.swift") if ".build" not in file.parts]
-    return sorted([*own, *map(Path, GUESTS.get(str(folder), []))])
+    """Returns the Swift files below a folder."""
+    return sorted(file for file in Path(folder).rglob("*.swift") if ".build" not in file.parts)
 
 
 def refuse(folder, pattern, reason):
@@ -100,10 +97,10 @@ def check_core():
     refuse("Sources/RaftCore", r"^extension Driver\b",
            lambda _, file: file.parent.name != "Driver" and "only the folder Driver may extend Driver")
     for part in ["Admission", "Policy", "WriteLock", "Calls", "Apply", "Snapshots", "Observation", "Host"]:
-        refuse(f"Sources/RaftCore/{part}", r"\bDriver\b", lambda *_: "a part must not call the driver: post mail")
-    for folder in ["Driver", "Admission", "Policy", "WriteLock", "LibrarySwitch",
+        refuse(f"Sources/RaftCore/Node/{part}", r"\bDriver\b", lambda *_: "a part must not call the driver: post mail")
+    for folder in ["Driver", "Admission", "Policy", "WriteLock",
                    "Calls", "Apply", "Snapshots", "Observation", "Host"]:
-        text = "\n".join(code(file) for file in swift_files(f"Sources/RaftCore/{folder}"))
+        text = "\n".join(code(file) for file in swift_files(f"Sources/RaftCore/Node/{folder}"))
         types = set(re.findall(r"^(?:(?:public|package|final) )*(?:struct|class|enum|protocol) (\w+)", text, re.M))
         refuse("Sources/RaftCore/Engine", r"\w+",
                lambda m, _: m[0] in types and f"the engine must not name {m[0]}, a type of {folder}")
@@ -123,7 +120,7 @@ def check_engine():
     path = r"(?:\??\.\w+|\[[^]\n]*\])"
     outside(rf"^extension RaftEngine\b|&engine\.|\bengine{path}+ &?[-+*/|]?=\s")
     outside(rf"\bengine({path}*)\??\.(\w+)\(",
-            lambda m, file: m[2] in changing and (m[1] or callers.get(m[2]) != file.parts[2]))
+            lambda m, file: m[2] in changing and (m[1] or callers.get(m[2]) != file.parent.name))
 
 
 def check_supervisor():

@@ -70,7 +70,7 @@ struct EventKindTests {
                 }
             }
             // Driver.fail passes its kind on.
-            guard file.hasPrefix("RaftCore/Driver/") else { continue }
+            guard file.hasPrefix("RaftCore/Node/Driver/") else { continue }
             for call in source.matches(of: /\bfail\(\s*"[^\n]*(?:\n[^\n]*")?, \.(node\w+|storage\w+)/) {
                 #expect(levels[String(call.output.1)] == "critical", "\(file): \(call.output.0)")
                 calls += 1
