@@ -5,11 +5,8 @@ import Testing
 
 @Suite("The README", .timeLimit(.minutes(2)))
 struct ReadmeTests {
-    private static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent()
-
     private func text(of path: String) throws -> String {
-        try String(contentsOf: Self.root.appendingPathComponent(path), encoding: .utf8)
+        try String(contentsOfFile: packageDirectory + "/" + path, encoding: .utf8)
     }
 
     /// Runs an example twice in one new folder, and returns all that it has printed.

@@ -28,11 +28,10 @@ struct EventKindTests {
 
     @Test("All declared kinds are listed once, in the order of their declaration")
     func complete() throws {
-        let root = String(#filePath.dropLast("Tests/RaftTracingTests/EventKindTests.swift".count))
         let declared = try [
             "Elections", "Membership", "Snapshots", "Peers", "Log", "Safety", "Storage", "Clients", "Node", "Steps",
         ].flatMap { topic in
-            let source = try #require(readFile(root + "Sources/RaftTracing/Kinds/EventKind+\(topic).swift"))
+            let source = try #require(readFile(packageDirectory + "/Sources/RaftTracing/Kinds/EventKind+\(topic).swift"))
             return source.split(separator: "\n").compactMap { line -> String? in
                 line.firstMatch(of: /package static var (\w+): EventKind/).map { String($0.output.1) }
             }
@@ -51,7 +50,7 @@ struct EventKindTests {
 
     @Test("Calls use the level of their kind, and kinds that stop a node are critical", .slow)
     func levels() throws {
-        let root = String(#filePath.dropLast("Tests/RaftTracingTests/EventKindTests.swift".count)) + "Sources/"
+        let root = packageDirectory + "/Sources/"
         let levels = Dictionary(uniqueKeysWithValues: EventKind.all.map { ($0.swiftName, $0.level.name) })
         var calls = 0
         for file in try FileManager.default.subpathsOfDirectory(atPath: root) where file.hasSuffix(".swift") {

@@ -144,8 +144,8 @@ struct SpanRecorderTests {
             #expect(declared.isSuperset(of: name.fields.split(separator: " ").map(String.init)), "\(name.name)")
         }
         #expect(Set(SpanName.all.map(\.name)).count == SpanName.all.count)
-        let root = String(#filePath.dropLast("Tests/RaftTracingTests/SpanRecorderTests.swift".count))
-        let source = try String(contentsOfFile: root + "Sources/RaftTracing/Spans/SpanName.swift", encoding: .utf8)
+        let path = packageDirectory + "/Sources/RaftTracing/Spans/SpanName.swift"
+        let source = try String(contentsOfFile: path, encoding: .utf8)
         #expect(source.matches(of: /package static let \w+ = SpanName\(/).count == SpanName.all.count)
         try GeneratedText(section: "spans", of: "Sources/RaftTracing/Documentation.docc/Events.md")
             .expect(SpanName.markdown)
