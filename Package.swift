@@ -191,91 +191,106 @@ let development: [Target] = [
         "GuideSnippets", tls + ["RaftDaemon", "RaftKeyValue", "RaftSQLite", nioCore, nioPosix],
         in: "Examples/Snippets"),
 
-    // Tests. They also import what their dependencies import.
-    module(
-        "TestHelpers", ["RaftCore", "CParallelism", nioCore, nioPosix, nioHTTP1], in: "Tests/Support",
-        exclude: ["CParallelism"]),
+    // Helpers and programs for tests.
+    module("TestHelpers", ["RaftCore", "CParallelism", nioCore, nioPosix, nioHTTP1], in: "Tests/Support/TestHelpers"),
     .target(name: "CParallelism", path: "Tests/Support/CParallelism"),
-    .executableTarget(name: "TraceProbe", dependencies: ["RaftTracing"], path: "Tests/TraceProbe"),
-    example("FragileDaemon", ["RaftDaemon", logging, metrics, tracing], in: "Tests/FragileDaemon"),
-    example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/MigratingService"),
+    .executableTarget(name: "TraceProbe", dependencies: ["RaftTracing"], path: "Tests/Support/TraceProbe"),
+    example("FragileDaemon", ["RaftDaemon", logging, metrics, tracing], in: "Tests/Support/FragileDaemon"),
+    example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/Support/MigratingService"),
     example(
         "HTTPService",
         [
             "RaftCore", "RaftService", "RaftTransportWebSocket", nioCore, nioPosix, nioHTTP1, nioWebSocket, arguments,
             lifecycle, logging,
         ],
-        in: "Tests/HTTPService"),
-    tests("RaftMembershipTests", ["RaftMembership"]),
-    tests("RaftCodingTests", collections + ["RaftCoding", "RaftCore", "TestHelpers"]),
-    // Helpers are test targets without tests, because only those can use `@testable import` in every build.
-    tests("CoreTestHelpers", ["RaftCore", "RaftMemory"]),
+        in: "Tests/Support/HTTPService"),
+    // These are test targets without tests, because only those can use `@testable import` in every build.
+    tests("CoreTestHelpers", in: "Support", ["RaftCore", "RaftMemory"]),
+    tests("ClientTestHelpers", in: "Support", ["RaftDaemon", nioEmbedded]),
+
+    // Tests. They also import what their dependencies import.
     // The time to compile a test target grows faster than its size, so keep each at about 4,000 lines.
-    tests("CoreConsensusTests", ["CoreTestHelpers", "TestHelpers"]),
-    tests("CoreMembershipTests", ["CoreTestHelpers", "TestHelpers"]),
-    tests("CoreFaultTests", ["CoreTestHelpers", "TestHelpers"]),
-    tests("CoreDriverTests", ["CoreTestHelpers", "TestHelpers"]),
-    tests("CoreApplyTests", ["CoreTestHelpers", "TestHelpers"]),
-    tests("CoreAPITests", ["CoreTestHelpers", "TestHelpers"]),
-    tests("RaftSupervisorTests", ["RaftSupervisor", "CoreTestHelpers", "TestHelpers"]),
-    tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
-    tests("RaftMemoryTests", ["RaftMemory"]),
-    tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
+    tests("RaftMembershipTests", in: "Consensus", ["RaftMembership"]),
+    tests("RaftCodingTests", in: "Consensus", collections + ["RaftCoding", "RaftCore", "TestHelpers"]),
+    tests("CoreConsensusTests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreMembershipTests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreFaultTests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreDriverTests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreApplyTests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreAPITests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
+    tests("RaftSupervisorTests", in: "Consensus", ["RaftSupervisor", "CoreTestHelpers", "TestHelpers"]),
+
+    tests("RaftFilesTests", in: "Storage", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
+    tests("RaftMemoryTests", in: "Storage", ["RaftMemory"]),
+    tests("RaftStorageLMDBTests", in: "Storage", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
+
     tests(
-        "RaftTransportUnixTests", ["RaftTransportUnix", "RaftProof", "TestHelpers"],
+        "RaftTransportUnixTests", in: "Network", ["RaftTransportUnix", "RaftProof", "TestHelpers"],
         exclude: ["Golden"]),
-    tests("RaftNetworkTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
-    tests("RaftTracingTests", ["RaftTracingJournald", "TestHelpers"]),
-    tests("ClientTestHelpers", ["RaftDaemon", nioEmbedded]),
     tests(
-        "RaftClientTests",
+        "RaftNetworkTests", in: "Network", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
+
+    tests("RaftTracingTests", in: "Platform", ["RaftTracingJournald", "TestHelpers"]),
+    tests("RaftPlatformTests", in: "Platform", ["RaftPlatform"]),
+
+    tests(
+        "RaftClientTests", in: "Server",
         ["RaftDaemon", "raftctl", "TestHelpers", "ClientTestHelpers", nioEmbedded],
         exclude: ["Golden"]),
     tests(
-        "RaftBackupsTests", ["RaftDaemon", "raftctl", "RaftCrashRecorder", "TestHelpers", "ClientTestHelpers"],
+        "RaftBackupsTests", in: "Server",
+        ["RaftDaemon", "raftctl", "RaftCrashRecorder", "TestHelpers", "ClientTestHelpers"],
         exclude: ["Golden"]),
-    tests("RaftctlTests", ["raftctl", "RaftDaemon", "TestHelpers", "ClientTestHelpers"]),
+    tests("RaftctlTests", in: "Server", ["raftctl", "RaftDaemon", "TestHelpers", "ClientTestHelpers"]),
     tests(
-        "RaftServiceTests",
+        "RaftServiceTests", in: "Server",
         [
             "RaftService", "RaftDaemon", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", "ClientTestHelpers",
             metricsTestKit, nioEmbedded,
         ]),
-    tests("RaftDaemonTests", ["RaftdModules", "RaftKeyValue", "RaftTesting", "TestHelpers", metricsTestKit]),
-    tests("RaftPlatformTests", ["RaftPlatform"]),
-    tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
-    tests("RaftSimulationTests", ["RaftProof", "RaftKeyValue", "TestHelpers"], exclude: ["Data"]),
-    tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "RaftCrashRecorder", "TestHelpers"]),
-    tests("RaftEtcdTests", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
-    tests("RaftSQLiteTests", ["RaftSQLite", "RaftCrashRecorder", "TestHelpers"]),
-    tests("RaftStorageSQLiteTests", ["RaftStorageSQLite", "RaftCrashRecorder", "TestHelpers"]),
-    tests("RaftHranaTests", ["RaftHrana", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
-    tests("RaftGRDBTests", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
-    tests("RaftTracingOTLPTests", ["RaftTracingOTLP", "TestHelpers"]),
-    tests("RaftTransportWebSocketTests", ["RaftdModules", "RaftTesting", "TestHelpers", nioEmbedded]),
-    tests("RaftBenchTests", ["raft-bench", "TestHelpers"]),
-    .testTarget(
-        name: "FileStorageTests", dependencies: ["FileStorage", "RaftSimulation", "RaftCrashRecorder", "TestHelpers"],
-        packageAccess: false),
-    .testTarget(
-        name: "MessageLogTests",
-        dependencies: ["MessageLog", "RaftStorageLMDB", "RaftMemory", "RaftCrashRecorder", "TestHelpers"],
-        packageAccess: false),
-    .testTarget(
-        name: "GuideTests",
-        dependencies: [
-            "HTTPService", "FileStorage", "StockDaemon", "RaftKeyValue", "RaftSimulation", "RaftCrashRecorder",
-            "TestHelpers",
-        ], packageAccess: false),
-    tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
     tests(
-        "IntegrationTests",
+        "RaftDaemonTests", in: "Server",
+        ["RaftdModules", "RaftKeyValue", "RaftTesting", "TestHelpers", metricsTestKit]),
+    tests(
+        "IntegrationTests", in: "Server",
         [
             "RaftProcesses", "RaftKeyValue", "RaftSQLite", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix",
             "RaftBackups", "TestHelpers",
         ],
         exclude: ["Faults", "Kept"]),
-    tests("ProofTests", ["RaftProof", "FileStorage", "RaftCrashRecorder", "TestHelpers"]),
+
+    tests("RaftTestingTests", in: "Testing", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
+    tests("RaftSimulationTests", in: "Testing", ["RaftProof", "RaftKeyValue", "TestHelpers"], exclude: ["Data"]),
+    tests("ProofTests", in: "Testing", ["RaftProof", "FileStorage", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftBenchTests", in: "Testing", ["raft-bench", "TestHelpers"]),
+
+    tests("RaftKeyValueTests", in: "Plugins", ["RaftKeyValue", "RaftTesting", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftEtcdTests", in: "Plugins", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
+    tests("RaftSQLiteTests", in: "Plugins", ["RaftSQLite", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftStorageSQLiteTests", in: "Plugins", ["RaftStorageSQLite", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftHranaTests", in: "Plugins", ["RaftHrana", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
+    tests(
+        "RaftGRDBTests", in: "Plugins", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftTracingOTLPTests", in: "Plugins", ["RaftTracingOTLP", "TestHelpers"]),
+    tests("RaftTransportWebSocketTests", in: "Plugins", ["RaftdModules", "RaftTesting", "TestHelpers", nioEmbedded]),
+
+    .testTarget(
+        name: "FileStorageTests", dependencies: ["FileStorage", "RaftSimulation", "RaftCrashRecorder", "TestHelpers"],
+        path: "Tests/Examples/FileStorageTests", packageAccess: false),
+    .testTarget(
+        name: "MessageLogTests",
+        dependencies: ["MessageLog", "RaftStorageLMDB", "RaftMemory", "RaftCrashRecorder", "TestHelpers"],
+        path: "Tests/Examples/MessageLogTests", packageAccess: false),
+    .testTarget(
+        name: "GuideTests",
+        dependencies: [
+            "HTTPService", "FileStorage", "StockDaemon", "RaftKeyValue", "RaftSimulation", "RaftCrashRecorder",
+            "TestHelpers",
+        ],
+        path: "Tests/Examples/GuideTests", packageAccess: false),
+    tests(
+        "ExamplesTests", in: "Examples",
+        ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
 ]
 
 // MARK: The package
@@ -415,8 +430,13 @@ let package = Package(
     .executableTarget(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: settings)
 }
 
-@MainActor func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
-    .testTarget(name: name, dependencies: dependencies, exclude: exclude, swiftSettings: settings)
+/// Returns a test target in `Tests/GROUP/NAME`. The scripts that find tests rely on this layout.
+@MainActor func tests(
+    _ name: String, in group: String, _ dependencies: [Target.Dependency], exclude: [String] = []
+) -> Target {
+    .testTarget(
+        name: name, dependencies: dependencies, path: "Tests/\(group)/\(name)", exclude: exclude,
+        swiftSettings: settings)
 }
 
 // Plugins and examples see only the public API, like the package of a user.

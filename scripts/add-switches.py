@@ -119,7 +119,7 @@ def shared_names(text):
 
 def unused_tests(pattern):
     unused = set()
-    for target in set(Path("Tests").glob("*Tests")) - {Path("Tests/ProofTests")}:
+    for target in set(Path("Tests").glob("*/*Tests")) - {Path("Tests/Testing/ProofTests")}:
         texts = {path: path.read_text() for path in target.rglob("*.swift")}
         chosen = {path for path, text in texts.items() if re.search(pattern, text)}
         helpers = {path for path, text in texts.items() if "@Test" not in text}

@@ -13,9 +13,10 @@ import sys
 from pathlib import Path
 
 # Package.swift denies package access to the first four. scripts/check-templates.sh builds the templates.
-PUBLIC = ["Examples", "Tests/GuideTests", "Tests/FileStorageTests", "Tests/HTTPService", "Sources/RaftDaemon/Templates"]
+PUBLIC = ["Examples", "Tests/Examples/GuideTests", "Tests/Examples/FileStorageTests", "Tests/Support/HTTPService",
+          "Sources/RaftDaemon/Templates"]
 # Pages for contributors, and the folder of their code; None if they show only the names of tests.
-INTERNAL = {"Scenarios.md": "Tests/RaftSimulationTests", "Rules.md": None}
+INTERNAL = {"Scenarios.md": "Tests/Testing/RaftSimulationTests", "Rules.md": None}
 RULES = Path("Sources/RaftCore/Documentation.docc/Rules.md")
 MAXIMUM_RULE_WORDS = 200
 # The names that guides give to `raftd new`.
@@ -77,7 +78,7 @@ for page in [Path("README.md"), *files(["Documentation.docc", "Sources", "Plugin
 
 public = sources(PUBLIC)
 shown = {name for *_, block in blocks for name in added_members(block)}
-hidden = {folder: added_members("".join(map(read, files([folder, "Tests/Support"], "*.swift")))) - shown
+hidden = {folder: added_members("".join(map(read, files([folder, "Tests/Support/TestHelpers"], "*.swift")))) - shown
           for folder in {file.parent for file in public}}
 failures = [f"{file}: the code of guides must not import our modules with @testable or @_spi"
             for file, (_, code) in public.items() if re.search(r"@(testable|_spi\S*) import [Rr]aft", code)]

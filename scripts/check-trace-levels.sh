@@ -1,9 +1,9 @@
 #!/bin/bash
 # Checks that events below the compiled level are not in a program.
 #
-# Builds Tests/TraceProbe with all levels, with MaxTraceLevelInfo and with MaxTraceLevelNone. In each program it looks for
-# the probe's texts, and counts the calls that record an event. Only RaftTracing may test these traits, so the result also
-# holds for the core and for plugins.
+# Builds Tests/Support/TraceProbe with all levels, with MaxTraceLevelInfo and with MaxTraceLevelNone. In each program it
+# looks for the probe's texts, and counts the calls that record an event. Only RaftTracing may test these traits, so the
+# result also holds for the core and for plugins.
 #
 # usage: scripts/check-trace-levels.sh [DIRECTORY]    builds in DIRECTORY, by default .build/trace-levels
 set -euo pipefail
@@ -25,7 +25,7 @@ texts() { LC_ALL=C grep -aoE "probe of ($1): [a-z ]+" "$2" | sort -u || true; }
 inspect() {
     local binary=$builds/release/TraceProbe
     swift build -c release -debug-info-format none --traits "$1" --scratch-path "$builds" --product TraceProbe
-    diff <(texts "$2" Tests/TraceProbe/main.swift) <(texts '[a-z]+' "$binary") ||
+    diff <(texts "$2" Tests/Support/TraceProbe/main.swift) <(texts '[a-z]+' "$binary") ||
         fail "the build with $1 lacks the texts with <, and must not contain those with >"
     # All event functions call RaftTracer.record.
     calls=$(objdump --disassemble --no-show-raw-insn "$binary" | grep -c 'call.*<\$s11RaftTracing0A6TracerV6record' || true)

@@ -20,25 +20,25 @@ if [ "${1:-}" = owners ]; then
             word=${BASH_REMATCH[1]}
             # The word must be the whole name of a target, a suite or a function.
             found=$(
-                find Tests -maxdepth 1 -name "$word"
-                grep -rlE --include '*.swift' "(struct|class|enum|func) $word\b" Tests/*Tests || true
+                find Tests/*/*Tests -maxdepth 0 -name "$word"
+                grep -rlE --include '*.swift' "(struct|class|enum|func) $word\b" Tests/*/*Tests || true
             )
             [ -n "$found" ] || exit 0
             owners+=("$found")
         done
     done
-    printf '%s\n' "${owners[@]}" | cut -d / -f 2 | sort -u | paste -sd ' '
+    printf '%s\n' "${owners[@]}" | cut -d / -f 3 | sort -u | paste -sd ' '
     exit
 fi
-files=$(grep -rlE --include '*.swift' -- "${2:?usage: $0 targets|names PATTERN}" Tests/*Tests | sort)
+files=$(grep -rlE --include '*.swift' -- "${2:?usage: $0 targets|names PATTERN}" Tests/*/*Tests | sort)
 if [ "$1" = targets ]; then
-    cut -d / -f 2 <<<"$files" | uniq | paste -sd ' '
+    cut -d / -f 3 <<<"$files" | uniq | paste -sd ' '
     exit
 fi
 # The name of a test is TARGET.SUITE/FUNCTION/FILE:LINE:COLUMN.
 names=()
 for file in $files; do
-    name="$(cut -d / -f 2 <<<"$file")\\."
+    name="$(cut -d / -f 3 <<<"$file")\\."
     if grep -q '@Test' "$file"; then name+=".*/$(basename "$file" | sed 's/[+.]/\\&/g')"; fi
     names+=("$name")
 done

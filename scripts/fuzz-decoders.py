@@ -24,7 +24,7 @@ def golden(tests):
 
 def kept(pattern):
     """Returns the matching files of each cluster in the data that releases must open, by name."""
-    for path in Path("Tests/IntegrationTests/Kept").glob("*/*.tar.gz"):
+    for path in Path("Tests/Server/IntegrationTests/Kept").glob("*/*.tar.gz"):
         with tarfile.open(path) as tar:
             yield {Path(name): tar.extractfile(name).read() for name in tar.getnames() if re.search(pattern, name)}
 
@@ -54,9 +54,9 @@ def certificates():
 
 # The seeds of each decoder beside the samples in Tools/raft-fuzz, and the sources whose coverage is reported.
 DECODERS = {
-    "members": (lambda: golden("RaftTransportUnixTests"),
+    "members": (lambda: golden("Network/RaftTransportUnixTests"),
                 r"/(FrameDecoder|Hello|HandshakeRejection|ProbeReply|MessageCodec|MembershipCodec|EntryExtensions)\."),
-    "clients": (lambda: golden("RaftClientTests"),
+    "clients": (lambda: golden("Server/RaftClientTests"),
                 r"/(ClientFrameDecoder|\w+Hello|Goodbye|GatewayRequest|RemoteStreamPart|SessionCodec|WireJSON)\."),
     "certificates": (certificates, r"/(CertificateFields|CertifiedIdentity)\."),
     "hrana": (list, r"Hrana/Protocol/(Request|JSONReader|Baton|Base64)\."),

@@ -3,7 +3,7 @@
 
 usage: keep-formats.py
 
-For each state machine, Tests/IntegrationTests/Kept/VERSION/MODULE.tar.gz gets the data directory and the mark of a node that
+For each state machine, Tests/Server/IntegrationTests/Kept/VERSION/MODULE.tar.gz gets the data directory and the mark of a node that
 was killed, a backup, and an archive. The directory has a snapshot, later entries in LMDB, and still later ones in the write-ahead
 log. FormatTests and SQLFormatTests know their contents. Never write the files of a published version again.
 
@@ -126,7 +126,7 @@ if sys.argv[1:]:
 version = subprocess.check_output([BINARIES / "raftd", "--version"], text=True).split()[-1]
 if subprocess.check_output(["git", "-C", ROOT, "tag", "--list", version]):
     sys.exit(f"{version} is released, so its files must stay: set the next version, and build the programs again")
-folder = ROOT / "Tests/IntegrationTests/Kept" / version
+folder = ROOT / "Tests/Server/IntegrationTests/Kept" / version
 folder.mkdir(parents=True, exist_ok=True)
 for write in keyvalue, sql, second:
     keep(write, folder)

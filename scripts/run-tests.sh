@@ -15,7 +15,7 @@ rm -rf "$logs"
 mkdir -p "$logs"
 chosen=$#
 if [ $chosen = 0 ]; then
-    for target in Tests/*Tests; do set -- "$@" "^${target#Tests/}"; done
+    for target in Tests/*/*Tests; do set -- "$@" "^${target##*/}"; done
 fi
 
 # The number of the group of each process.

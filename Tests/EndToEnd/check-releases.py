@@ -3,7 +3,7 @@
 
 usage: check-releases.py [PATTERN]...    the rows whose names match, such as changedApply or 'uuid/new-hosts/log'; by default all
 
-A row is a release of Tests/FragileDaemon/Releases.swift, a way to roll it out, and what its first node starts from:
+A row is a release of Tests/Support/FragileDaemon/Releases.swift, a way to roll it out, and what its first node starts from:
 
   in-place     each node is restarted with its data, the leader first
   new-hosts    an empty node starts, and an old one stops when that is ready

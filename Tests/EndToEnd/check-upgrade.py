@@ -30,7 +30,7 @@ def last_release():
 
     tags = git("tag", "--merged=HEAD", "--sort=version:refname", "--list", "[0-9]*.[0-9]*.[0-9]*")
     if not tags:
-        if len(list((ROOT / "Tests/IntegrationTests/Kept").iterdir())) > 1:
+        if len(list((ROOT / "Tests/Server/IntegrationTests/Kept").iterdir())) > 1:
             sys.exit("this clone lacks the tag of the last release: fetch the whole history, or set OLD_BINARIES")
         return NEW
     folder = ROOT / ".build/releases" / tags[-1]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades three processes of Tests/MigratingService under load to a release with a migration.
+"""Upgrades three processes of Tests/Support/MigratingService under load to a release with a migration.
 
 Two faulty releases come first, and are taken back: one with a typo in its migration, and one that uses the new column too
 early. In the end every member has every acknowledged write, and the states are equal.

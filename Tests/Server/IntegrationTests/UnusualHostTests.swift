@@ -177,7 +177,7 @@ extension ProcessCluster {
 
     /// Compiles `Faults/host.c`, and returns the variables that load it.
     fileprivate func compileHost() async throws -> [String: String] {
-        let source = packageDirectory + "/Tests/IntegrationTests/Faults/host.c"
+        let source = packageDirectory + "/Tests/Server/IntegrationTests/Faults/host.c"
         let compiler = try ChildProcess(["cc", "-shared", "-fPIC", "-o", path("host.so"), source, "-ldl"])
         try #require(try await compiler.waitForExit() == 0, "the fault library compiles")
         return ["LD_PRELOAD": path("host.so"), "RAFT_HOST": directory]

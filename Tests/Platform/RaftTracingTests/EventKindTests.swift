@@ -28,10 +28,11 @@ struct EventKindTests {
 
     @Test("All declared kinds are listed once, in the order of their declaration")
     func complete() throws {
+        let folder = packageDirectory + "/Sources/RaftTracing/Kinds/"
         let declared = try [
             "Elections", "Membership", "Snapshots", "Peers", "Log", "Safety", "Storage", "Clients", "Node", "Steps",
         ].flatMap { topic in
-            let source = try #require(readFile(packageDirectory + "/Sources/RaftTracing/Kinds/EventKind+\(topic).swift"))
+            let source = try #require(readFile(folder + "EventKind+\(topic).swift"))
             return source.split(separator: "\n").compactMap { line -> String? in
                 line.firstMatch(of: /package static var (\w+): EventKind/).map { String($0.output.1) }
             }

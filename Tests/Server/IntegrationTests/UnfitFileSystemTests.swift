@@ -21,7 +21,7 @@ extension RealProcesses {
         func start(call: String, code: Int32) async throws {
             let cluster = try ProcessCluster.make(size: 1)
             let library = cluster.path("unfit.so")
-            let source = packageDirectory + "/Tests/IntegrationTests/Faults/unfit.c"
+            let source = packageDirectory + "/Tests/Server/IntegrationTests/Faults/unfit.c"
             let compiler = try ChildProcess(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"])
             try #require(try await compiler.waitForExit() == 0, "the library compiles")
             for (number, setup) in Self.setups.enumerated() {

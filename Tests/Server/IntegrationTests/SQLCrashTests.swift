@@ -102,7 +102,7 @@ extension RealProcesses {
             // A power cut also undoes the unsynced writes to a log in SQLite.
             let cluster = try ProcessCluster.make(storages: StorageMix.mixed)
             let library = cluster.path("power.so")
-            let source = packageDirectory + "/Tests/IntegrationTests/Faults/power.c"
+            let source = packageDirectory + "/Tests/Server/IntegrationTests/Faults/power.c"
             let compiler = try ChildProcess(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"])
             try #require(try await compiler.waitForExit() == 0, "the fault library compiles")
             cluster.set([

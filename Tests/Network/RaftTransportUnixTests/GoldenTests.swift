@@ -12,7 +12,7 @@ import Testing
 struct GoldenTests {
     /// Checks an encoding against its golden file.
     static func expect(_ name: String, _ bytes: [UInt8]) throws {
-        try HexFile("Tests/RaftTransportUnixTests/Golden/\(name).hex").expect(bytes)
+        try HexFile("Tests/Network/RaftTransportUnixTests/Golden/\(name).hex").expect(bytes)
     }
 
     static let from = Member(id: 1, incarnation: 0x0123_4567_89AB_CDEF)

@@ -15,7 +15,7 @@ extension RealProcesses {
         private func start(size: Int, storages: [String] = ["lmdb"]) async throws -> ProcessCluster {
             let cluster = try ProcessCluster.make(size: size, storages: storages)
             let library = cluster.path("faults.so")
-            let source = packageDirectory + "/Tests/IntegrationTests/Faults/faults.c"
+            let source = packageDirectory + "/Tests/Server/IntegrationTests/Faults/faults.c"
             let compiler = try ChildProcess(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"])
             try #require(try await compiler.waitForExit() == 0, "the fault library compiles")
             for id in cluster.ids {

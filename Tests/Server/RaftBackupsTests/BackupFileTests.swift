@@ -55,8 +55,8 @@ struct BackupFileTests {
         let bytes = try bytes()
         #expect(bytes.count == Int(size))
         let headCount = bytes.count - (Samples.backupBody.count + 3 * 8 + 8)
-        try HexFile("Tests/RaftBackupsTests/Golden/backup-header.hex").expect(Array(bytes.prefix(headCount)))
-        try HexFile("Tests/RaftBackupsTests/Golden/backup-end.hex").expect(bytes.suffix(8))
+        try HexFile("Tests/Server/RaftBackupsTests/Golden/backup-header.hex").expect(Array(bytes.prefix(headCount)))
+        try HexFile("Tests/Server/RaftBackupsTests/Golden/backup-end.hex").expect(bytes.suffix(8))
         let reader = try BackupFileReader(path)
         try reader.verify()
         #expect(reader.header == Self.header && reader.fileBytes == size)
@@ -132,7 +132,7 @@ struct BackupFileTests {
     func flipped() throws {
         _ = try write()
         let whole = try bytes()
-        let head = try HexFile("Tests/RaftBackupsTests/Golden/backup-header.hex").read().count
+        let head = try HexFile("Tests/Server/RaftBackupsTests/Golden/backup-header.hex").read().count
         let places: [(Int, String)] =
             (0..<4).map { ($0, "not a backup") } + (4..<12).map { ($0, "header") } + (16..<head).map { ($0, "header") }
             + [

@@ -9,7 +9,7 @@ struct KeptData {
     /// The files from which a node can get its state.
     enum Source: String, CaseIterable { case directory, backup, archive }
 
-    private static let folder = packageDirectory + "/Tests/IntegrationTests/Kept"
+    private static let folder = packageDirectory + "/Tests/Server/IntegrationTests/Kept"
     static let releases = ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).sorted()
 
     let cluster: ProcessCluster

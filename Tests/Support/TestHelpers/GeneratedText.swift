@@ -2,7 +2,7 @@ import FoundationEssentials
 
 /// The folder that holds `Package.swift`.
 public let packageDirectory = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-    .deletingLastPathComponent().path
+    .deletingLastPathComponent().deletingLastPathComponent().path
 
 /// A text in the repository that is made from code: a whole file, or one section of a page.
 ///

@@ -62,13 +62,14 @@ struct RuleBookTests {
     /// Returns the files with tests whose names cite `rule`, as `CoreFaultTests: MarkTests, RepairTests;
     /// RaftMemoryTests: …`.
     private func tests(citing rule: String) -> String {
-        var targets: [(name: Substring, files: [Substring])] = []
+        var targets: [Substring: [Substring]] = [:]
         for file in files where file.hasTest(citing: rule) {
+            // The path is `Tests/GROUP/TARGET/…`.
             let parts = file.path.split(separator: "/")
-            if targets.last?.name != parts[1] { targets.append((name: parts[1], files: [])) }
-            targets[targets.count - 1].files.append(parts[parts.count - 1].dropLast(".swift".count))
+            targets[parts[2], default: []].append(parts[parts.count - 1].dropLast(".swift".count))
         }
-        return targets.map { "\($0.name): \($0.files.joined(separator: ", "))" }.joined(separator: "; ")
+        let sorted = targets.sorted { $0.key < $1.key }
+        return sorted.map { "\($0.key): \($0.value.joined(separator: ", "))" }.joined(separator: "; ")
     }
 }
 

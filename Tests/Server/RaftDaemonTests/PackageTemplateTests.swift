@@ -84,7 +84,7 @@ struct PackageTemplateTests {
         let files = try PackageTemplate(.storedMachine, named: "chat", package: packageDirectory).files
         let folder = "Sources/RaftDaemon/Templates/MessageLog"
         // Only the imports differ, and the trait `slow`, which is ours.
-        let test = try text("Tests/MessageLogTests/ConformanceTests.swift")
+        let test = try text("Tests/Examples/MessageLogTests/ConformanceTests.swift")
             .replacing("import MessageLog\n", with: "")
             .replacing("import TestHelpers\nimport Testing\n", with: "import Testing\nimport ChatPlugin\n")
             .replacing(", .slow)", with: ")")

@@ -1,6 +1,0 @@
-import TestHelpers
-
-extension HexFile {
-    /// Returns a file in the folder `Golden` of these tests.
-    static func golden(_ name: String) -> HexFile { HexFile("Tests/RaftClientTests/Golden/\(name).hex") }
-}
