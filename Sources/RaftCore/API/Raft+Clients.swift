@@ -127,3 +127,7 @@ private final class ClientRead: TypedRead<AnyStateMachine>, @unchecked Sendable 
     override func end(with machine: AnyStateMachine, _ proof: ReadProof) { completion(.success(machine)) }
     override func fail(_ error: RaftError) { completion(.failure(error)) }
 }
+
+extension Raft {
+    package var wakeUps: WakeUps { driver.applyQueue.wakeUps }
+}

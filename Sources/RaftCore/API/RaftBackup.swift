@@ -178,3 +178,32 @@ package final class BackupBody: Sendable {
         }
     }
 }
+
+/// The body of a backup of an on-disk state. It can be read once.
+package struct StreamedBackup: Sendable {
+    package let snapshot: Snapshot
+    package let stream: StateStream
+    let slot: BackupSlot
+}
+
+extension Raft {
+    /// Opens a stream of what an on-disk state has applied. The callback runs on any queue, and must not block.
+    package func streamState(completion: @escaping @Sendable (Result<StreamedBackup, RaftError>) -> Void) {
+        let slot: BackupSlot
+        do { slot = try BackupSlot(in: openBackups) } catch { return completion(.failure(error)) }
+        let request = BackupViewRequest { [self] result in
+            switch result {
+            case .failure(let error): completion(.failure(error))
+            case .success(let (view, position)):
+                let context = StateStream.Context(
+                    queue: makeSnapshotQueue(), clock: host.environment.readClock, budget: driver.applyQueue.budget)
+                let stream = StateStream(view, as: position, in: context)
+                stream.open { result in
+                    let backup = result.map { StreamedBackup(snapshot: $0, stream: stream, slot: slot) }
+                    completion(backup.mapError(RaftError.snapshotUnavailable))
+                }
+            }
+        }
+        host.mailbox.post(.backupView(request))
+    }
+}

@@ -38,10 +38,3 @@ package struct EngineOptions: Hashable, Sendable {
     /// that peer (rule T3).
     var successionDelay: UInt64 { max(3_000_000_000, 4 * electionTimeout.upperBound) }
 }
-
-extension Duration {
-    /// The duration in whole nanoseconds; zero if it is negative.
-    package var nanoseconds: UInt64 { UInt64(clamping: attoseconds / 1_000_000_000) }
-    /// The duration in whole milliseconds; zero if it is negative.
-    package var milliseconds: UInt64 { UInt64(clamping: attoseconds / 1_000_000_000_000_000) }
-}

@@ -30,22 +30,6 @@ package struct NodeIdentity: Hashable, Sendable {
     }
 }
 
-/// A node with the same cluster name as this node, but a different cluster identity (rule M9).
-///
-/// To an empty node it shows that the cluster exists already. To any other node it shows a split brain.
-package struct Namesake: Hashable, Codable, Sendable {
-    package var member: Member
-    package var cluster: ClusterID
-    /// Its `NodeIdentity.restoredFiles`; nil unless it has said itself that its restore is pending.
-    package var restoredFiles: String?
-
-    package init(member: Member, cluster: ClusterID, restoredFiles: String? = nil) {
-        self.member = member
-        self.cluster = cluster
-        self.restoredFiles = restoredFiles
-    }
-}
-
 /// A node that a transport stays connected to.
 package struct Peer: Hashable, Sendable {
     package var id: NodeID
@@ -190,19 +174,6 @@ package struct AmnesiaClaim: Hashable, Sendable {
         self.reason = reason
         self.canReadmit = canReadmit
     }
-}
-
-/// The reason why a transport could not listen, connect or parse an address.
-public struct TransportError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// One line that says what is wrong, where, and what to do.
-    public var message: String
-    public var description: String { message }
-    /// Whether a process has accepted the connection, and then not answered in time.
-    package var isUnresponsive = false
-    /// Whether a file of a certificate is missing, unreadable or empty, so that a retry may succeed.
-    package var isFileUnavailable = false
-
-    public init(_ message: String) { self.message = message }
 }
 
 /// The options that a transport is created with.

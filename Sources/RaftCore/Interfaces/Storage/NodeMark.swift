@@ -182,3 +182,11 @@ extension NodeMark {
         "this node may have given votes or confirmed entries that it no longer has, so it cannot rejoin the cluster as "
         + "the same member; put back its latest data if that still exists"
 }
+
+/// A report of data loss: the node may have voted for or acknowledged something that it no longer has (rule M10).
+package struct Amnesia: Hashable, Sendable {
+    /// The mark of the node whose data is missing.
+    package var mark: NodeMark
+    /// The missing data and its consequences, as an error.
+    package var error: StorageError
+}

@@ -61,3 +61,30 @@ package protocol SnapshotSpool: SnapshotReader {
     /// - Throws: `StorageError`.
     func append(_ bytes: UnsafeRawBufferPointer) throws
 }
+
+extension Snapshot {
+    /// Verifies a body by reading it from beginning to end.
+    /// - Parameter progressed: Called after each piece.
+    /// - Returns: The first eight bytes, which name the format.
+    /// - Throws: `StorageError` code `corrupt` if size or checksum differ from this snapshot's.
+    @discardableResult
+    package func verify(_ reader: any SnapshotReader, progressed: () throws -> Void = {}) throws -> [UInt8] {
+        var header: [UInt8] = []
+        var offset: UInt64 = 0
+        var found: UInt32 = 0
+        while offset < size {
+            let bytes = try reader.read(at: offset, count: Int(min(1 << 20, size - offset)))
+            guard !bytes.isEmpty else { break }
+            header += bytes.prefix(8 - header.count)
+            offset += UInt64(bytes.count)
+            try progressed()
+            found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
+        }
+        guard offset == size, found == checksum else { throw corrupt }
+        return header
+    }
+
+    var corrupt: StorageError {
+        StorageError(.corrupt, "snapshot \(id) is corrupt: its checksum does not match its bytes")
+    }
+}

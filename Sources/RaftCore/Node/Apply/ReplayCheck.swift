@@ -3,20 +3,6 @@ import RaftMembership
 import RaftTracing
 import Synchronization
 
-/// The checkpoint file, which preserves an in-memory state from a clean shutdown to the next startup (rule C20).
-package protocol CheckpointFile: Sendable {
-    /// A number that differs between executables.
-    var program: UInt64 { get }
-
-    /// Replaces the file with the bytes that `fill` passes to its argument. After an error there is no new file.
-    func write(_ fill: ((UnsafeRawBufferPointer) throws -> Void) throws -> Void) throws
-
-    /// Opens the file; nil if there is none.
-    func open() throws -> (reader: any SnapshotReader, size: UInt64)?
-
-    func remove()
-}
-
 /// Verifies that a new program replays the log to the state that the previous program had (rule C20).
 ///
 /// A node writes its state to a checkpoint at a clean shutdown. If another program starts next, it restores the

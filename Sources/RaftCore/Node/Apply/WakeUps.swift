@@ -34,7 +34,3 @@ package final class WakeUps: Sendable {
         for wake in held.withLock({ $0.take() }) ?? [] { wake() }
     }
 }
-
-extension Raft {
-    package var wakeUps: WakeUps { driver.applyQueue.wakeUps }
-}

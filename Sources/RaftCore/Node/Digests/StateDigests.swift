@@ -1,16 +1,6 @@
 package import RaftMembership
 import Synchronization
 
-/// The purpose of an entry at which the members compute digests.
-enum ComparisonKind: Hashable, Sendable {
-    /// An operator has asked for it (rule C16).
-    case verify
-    /// The leader has begun it by itself, and it is throttled (rule C19).
-    case scrub
-    /// It follows a mismatch, and a `Codable` state also tests whether its digest is reproducible (rule C16).
-    case retest
-}
-
 /// One member's digest of its state at one entry.
 package enum StateDigest: Hashable, Codable, Sendable {
     case value(hash: UInt64)

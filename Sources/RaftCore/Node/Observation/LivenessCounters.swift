@@ -34,14 +34,3 @@ package final class LivenessCounters: Sendable {
     /// Called for every entry, by one thread at a time: no atomic addition is needed.
     func countStep() { machineCount.store(machineCount.load(ordering: .relaxed) &+ 1, ordering: .relaxed) }
 }
-
-extension Raft {
-    /// The steps that the node's parts have counted.
-    package var liveness: LivenessCounters { host.liveness }
-
-    /// Asks the driver, the storage thread and the state machine's thread to count in `liveness` when they reach this
-    /// request.
-    ///
-    /// Never blocks. May be called from any thread.
-    package func ping() { host.mailbox.post(.beat) }
-}

@@ -246,11 +246,3 @@ package final class MarkedStorage: CompleteStorage {
         inner.close()
     }
 }
-
-/// A report of data loss: the node may have voted for or acknowledged something that it no longer has (rule M10).
-package struct Amnesia: Hashable, Sendable {
-    /// The mark of the node whose data is missing.
-    package var mark: NodeMark
-    /// The missing data and its consequences, as an error.
-    package var error: StorageError
-}
