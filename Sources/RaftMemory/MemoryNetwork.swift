@@ -304,9 +304,9 @@ struct MemoryEnvironment: RuntimeEnvironment {
         }
     }
 
-    func makeThreading() -> ReaderPool.Threading? {
+    func makeThreading() -> ReaderThreading? {
         let lock = Monitor(())
-        return ReaderPool.Threading(cores: sysconf(CInt(_SC_NPROCESSORS_ONLN))) { body in lock.withLock { _ in body() }
+        return ReaderThreading(cores: sysconf(CInt(_SC_NPROCESSORS_ONLN))) { body in lock.withLock { _ in body() }
         }
     }
 }

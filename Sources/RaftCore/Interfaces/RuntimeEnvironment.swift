@@ -71,10 +71,25 @@ package protocol RuntimeEnvironment: Sendable {
     /// Makes a queue whose jobs may block without holding up the driver.
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue
     /// Makes the lock for a pool of readers, if the queues for reads are threads. Default: nil.
-    func makeThreading() -> ReaderPool.Threading?
+    func makeThreading() -> ReaderThreading?
 }
 
 extension RuntimeEnvironment {
     package var readClock: @Sendable () -> UInt64 { { now().rawValue } }
-    package func makeThreading() -> ReaderPool.Threading? { nil }
+    package func makeThreading() -> ReaderThreading? { nil }
+}
+
+/// The facilities of an environment whose queues are threads, and so can park.
+package struct ReaderThreading: Sendable {
+    /// The number of cores that the process may use.
+    let cores: Int
+    /// Calls its argument under the C library's mutex.
+    ///
+    /// On Linux, `Mutex` spins and then hands the lock to a sleeping thread, which makes readers form a convoy.
+    let withLock: @Sendable (() -> Void) -> Void
+
+    package init(cores: Int, withLock: @escaping @Sendable (() -> Void) -> Void) {
+        self.cores = cores
+        self.withLock = withLock
+    }
 }

@@ -50,8 +50,8 @@ package final class EventLoopEnvironment: RuntimeEnvironment {
         }
     }
 
-    package func makeThreading() -> ReaderPool.Threading? {
+    package func makeThreading() -> ReaderThreading? {
         let lock = Monitor(())
-        return ReaderPool.Threading(cores: System.coreCount) { body in lock.withLock { _ in body() } }
+        return ReaderThreading(cores: System.coreCount) { body in lock.withLock { _ in body() } }
     }
 }

@@ -18,7 +18,7 @@ struct ReaderPoolTests {
         private let events = Mutex<[String]>([])
 
         init(cores: Int = 2) {
-            let threading = ReaderPool.Threading(cores: cores) { $0() }
+            let threading = ReaderThreading(cores: cores) { $0() }
             pool = ReaderPool(limit: 1000, threading: threading, wakeUps: wakeUps) { [threads, created] in
                 created.append(.success(1))
                 return threads

@@ -42,7 +42,7 @@ final class RepeatableEnvironment: RuntimeEnvironment {
     func now() -> Instant { Instant(nanoseconds: clock.nanoseconds) }
     var readClock: @Sendable () -> UInt64 { { [clock] in clock.nanoseconds } }
     func random() -> UInt64 { inner.random() }
-    func makeThreading() -> ReaderPool.Threading? { hasOneThread ? nil : inner.makeThreading() }
+    func makeThreading() -> ReaderThreading? { hasOneThread ? nil : inner.makeThreading() }
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue {
         hasOneThread && (purpose == .storage || purpose == .machine) ? inner.driverQueue : inner.makeQueue(for: purpose)
     }

@@ -39,6 +39,8 @@ package struct SessionResult: Hashable, Sendable {
 
     /// The approximate memory that a result needs in addition to its bytes.
     static let overhead = 128
+    /// The largest size of the encoded value of a refusal.
+    static var maximumRefusalValueBytes: Int { 1024 }
 }
 
 /// The reason why a command of a session is not executed.
@@ -184,7 +186,7 @@ extension SessionResult {
         case 1: outcome = .refused(String(decoding: bytes, as: UTF8.self))
         case 2: outcome = .lost(String(decoding: bytes, as: UTF8.self))
         case 3:
-            let value = try reader.readBlock(limit: CommandRefused.maximumValueBytes)
+            let value = try reader.readBlock(limit: Self.maximumRefusalValueBytes)
             outcome = .refused(String(decoding: bytes, as: UTF8.self), value: value)
         case 4: outcome = .keysFull
         case 5: outcome = .keyReused

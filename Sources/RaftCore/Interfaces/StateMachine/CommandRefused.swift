@@ -15,7 +15,7 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
     private(set) var outputFailure: String?
 
     /// The largest size of `value`. Client sessions keep refusals, even when they have no capacity for outputs.
-    package static var maximumValueBytes: Int { 1024 }
+    package static var maximumValueBytes: Int { SessionResult.maximumRefusalValueBytes }
 
     /// Creates a refusal that has only a reason.
     public init(_ description: String) { self.description = description }

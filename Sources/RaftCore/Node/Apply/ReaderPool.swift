@@ -17,21 +17,6 @@ package final class ReaderPool: Sendable {
     /// The connection that a read comes from; nil for this process.
     package typealias Client = ObjectIdentifier?
 
-    /// The facilities of an environment whose queues are threads, and so can park.
-    package struct Threading: Sendable {
-        /// The number of cores that the process may use.
-        let cores: Int
-        /// Calls its argument under the C library's mutex.
-        ///
-        /// On Linux, `Mutex` spins and then hands the lock to a sleeping thread, which makes readers form a convoy.
-        let withLock: @Sendable (() -> Void) -> Void
-
-        package init(cores: Int, withLock: @escaping @Sendable (() -> Void) -> Void) {
-            self.cores = cores
-            self.withLock = withLock
-        }
-    }
-
     private struct Read {
         let client: Client
         /// The value of `State.tick` when the read arrived.
@@ -74,7 +59,7 @@ package final class ReaderPool: Sendable {
     /// The maximum number of reads that wait for a thread.
     private let limit: Int
     /// Nil if no queue can be a watchdog, as in the simulator. Then each read wakes a reader.
-    private let threading: Threading?
+    private let threading: ReaderThreading?
     private let wakeUps: WakeUps?
     private let state = Mutex(State())
 
@@ -87,7 +72,7 @@ package final class ReaderPool: Sendable {
     }
 
     package init(
-        threads: Int = ReaderPool.threads, limit: Int, threading: Threading? = nil, wakeUps: WakeUps? = nil,
+        threads: Int = ReaderPool.threads, limit: Int, threading: ReaderThreading? = nil, wakeUps: WakeUps? = nil,
         makeQueue: @escaping @Sendable () -> any SerialQueue
     ) {
         self.makeQueue = makeQueue
