@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks that each module imports only its dependencies in Package.swift. The compiler does not check this reliably.
-Also checks the borders inside RaftCore and raftctl, the purity of RaftSupervisor,
+Also checks the layers of RaftCore, the borders inside it and raftctl, the purity of RaftSupervisor,
 the door to the operating system, portability to macOS, and the number of products.
 
 Prints each forbidden import or name as FILE:LINE, and exits with 1 if there is one.
@@ -25,6 +25,16 @@ NOT_PORTABLE = (r"\b(?:f(?:data)?sync(?=\()|posix_f(?:allocate|advise)|SOCK_[A-Z
                 r"|InlineArray|utf8Span|Task\.immediate\w*|addImmediateTask\w*|withTaskPriorityEscalationHandler)\b")
 # Each product is a choice that a user has to understand. Add a new module to one of them.
 MOST_PRODUCTS = 23
+# The folders of RaftCore, lowest first. A file may name the types of its own layer and of lower ones.
+# TestSupport is beside them: it may name every layer, and every layer its hooks for test builds.
+LAYERS = {
+    "Basics": "time, errors, options and checksums",
+    "Formats": "entries, messages and replicated records",
+    "Interfaces": "what plugins implement",
+    "Engine": "the algorithm",
+    "Node": "the driver and its components",
+    "API": "Raft, which users call",
+}
 
 IMPORT = r"^[ \t]*(?:(?:@\w+(?:\([^)]*\))?|public|package|internal|private) )*import (?:[a-z]+ )?(\w+)"
 failures = []
@@ -91,19 +101,40 @@ def check_manifests():
 
 
 def check_core():
-    """Checks that RaftCore calls no C library, and that neither the engine nor the driver's parts look outwards."""
+    """Checks that RaftCore calls no C library, and that the driver's components do not call the driver."""
     refuse("Sources/RaftCore", IMPORT, lambda m, _: m[1] in {"RaftPlatform", "Dispatch"}
            and f"RaftCore must not import {m[1]}")
     refuse("Sources/RaftCore", r"^extension Driver\b",
            lambda _, file: file.parent.name != "Driver" and "only the folder Driver may extend Driver")
-    for part in ["Admission", "Policy", "WriteLock", "Calls", "Apply", "Snapshots", "Observation", "Host"]:
-        refuse(f"Sources/RaftCore/Node/{part}", r"\bDriver\b", lambda *_: "a part must not call the driver: post mail")
-    for folder in ["Driver", "Admission", "Policy", "WriteLock",
-                   "Calls", "Apply", "Snapshots", "Observation", "Host"]:
-        text = "\n".join(code(file) for file in swift_files(f"Sources/RaftCore/Node/{folder}"))
-        types = set(re.findall(r"^(?:(?:public|package|final) )*(?:struct|class|enum|protocol) (\w+)", text, re.M))
-        refuse("Sources/RaftCore/Engine", r"\w+",
-               lambda m, _: m[0] in types and f"the engine must not name {m[0]}, a type of {folder}")
+    refuse("Sources/RaftCore/Node", r"\bDriver\b",
+           lambda _, file: file.parent.name != "Driver" and "a component must not call the driver: post mail")
+
+
+def check_layers():
+    """Checks that no file of RaftCore names or extends a type of a higher layer. It is one module, so the compiler cannot.
+
+    Only the names of top-level types are matched, so a member that a higher layer adds to a lower type goes unnoticed.
+    """
+    modifiers = r"(?:(?:@\w+(?:\([^)]*\))?|public|package|final|indirect) )*"
+    declaration = r"(?:struct|class|enum|actor|protocol|typealias|associatedtype) (\w+)"
+    order, owners, own = list(LAYERS), {}, {}
+    for file in swift_files("Sources/RaftCore"):
+        if file.parts[2] in LAYERS:
+            owners |= dict.fromkeys(re.findall(f"^{modifiers}{declaration}", code(file), re.M), file.parts[2])
+            # A nested or private type hides a top-level type of the same name.
+            own[file] = set(re.findall(declaration, code(file)))
+        elif file.parts[2] != "TestSupport":
+            failures.append(f"{file}: move it into a layer: " + "; ".join(map(" for ".join, LAYERS.items())))
+
+    def reason(match, file):
+        layer = file.parts[2]
+        for name in [match[1]] if match[1] else re.findall(r"\\\((\w+)", match[0]):
+            if name in owners and name not in own[file] and order.index(owners[name]) > order.index(layer):
+                return f"{layer} must not name {name}, a type of the higher layer {owners[name]}: move one of the two"
+
+    # In a string, only a name at the start of an interpolation counts.
+    for layer in LAYERS:
+        refuse(f"Sources/RaftCore/{layer}", r'"(?:[^"\\\n]|\\.)*"|(?<![\w.])([A-Z]\w+)', reason)
 
 
 def check_engine():
@@ -144,6 +175,7 @@ for target in manifest["targets"]:
 check_door()
 check_manifests()
 check_core()
+check_layers()
 check_engine()
 check_supervisor()
 check_raftctl({target["name"] for target in manifest["targets"] if (target.get("path") or "").startswith("Plugins/")})
