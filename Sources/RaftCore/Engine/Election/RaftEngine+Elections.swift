@@ -125,17 +125,6 @@ extension RaftEngine {
         times.election = now + times.random.next(in: options.electionTimeout) + priorityDelay * left / 3
     }
 
-    /// Restarts the election timeout for an election that is in progress, with the backoff.
-    ///
-    /// Each vote waits for a disk. If that takes longer than the timeout, every election is overtaken by the next one.
-    /// A pre-vote needs no disk and disturbs nobody, so one that fails is retried without backoff (rule V18).
-    mutating func awaitElection() {
-        resetElectionDeadline()
-        guard election.backoff > 1 else { return }
-        let extra = (election.backoff - 1) * times.random.next(in: options.electionTimeout)
-        times.election = times.election + extra
-    }
-
     /// Starts a pre-vote: asks the voters whether this node could win an election, without changing any node's term
     /// (D§9.6).
     private mutating func startPreVote() {
@@ -221,16 +210,6 @@ extension RaftEngine {
                 becomeLeader()
             }
         case .follower, .leader: break
-        }
-    }
-
-    /// Reports a late answer, also one to an earlier campaign. Without a leader, nothing else measures round trips.
-    private mutating func reportIfLate(_ reply: VoteReply, from voter: Member) {
-        guard reply.round <= election.campaign, election.campaign - reply.round < times.campaigns.count, isMember(voter)
-        else { return }
-        let time = now - times.campaigns[times.campaigns.count - 1 - Int(election.campaign - reply.round)]
-        if time > options.longRoundTrip {
-            effects.append(.trace(.voteLate(voter.id, nanoseconds: time)))
         }
     }
 

@@ -170,6 +170,48 @@ extension RaftEngine {
         }
     }
 
+    /// Moves the progress of each member to its slot in the effective configuration. Removed members follow after the
+    /// members, so that the leader can tell them of their removal.
+    mutating func alignProgress() {
+        guard role == .leader else { return }
+        let known = progress
+        var aligned: [Progress] = []
+        for record in membership.members {
+            let former = known.first { $0.member == record.member }
+            guard var peer = former, peer.departure == nil else {
+                // `matchIndex` starts at 0, whatever the peer has (rule P1). The peer has a full timeout to answer.
+                // That also holds for a member that is added again, whose streams must keep rising (rule P3).
+                let stream = former.map { $0.stream &+ 1 } ?? leadership.highestDepartedStream
+                var peer = Progress(member: record.member, nextIndex: log.last.index.next, stream: stream)
+                peer.times.lastHeard = now
+                aligned.append(peer)
+                leadership.transfers.removeAll { $0.member == record.member }
+                continue
+            }
+            // If it becomes a learner again, it must catch up again.
+            if membership.isVoter(record.member.id) {
+                peer.catchUp = CatchUp()
+            }
+            aligned.append(peer)
+        }
+        // A removed node whose id now belongs to another incarnation does not exist any more.
+        for var peer in known where membership.slot(of: peer.member.id) == nil && peer.member != member {
+            if peer.departure == nil {
+                let record = configurations.last(naming: peer.member)?.membership.members.first {
+                    $0.member == peer.member
+                }
+                peer.departure = Departure(configuration: effective.id.index, addresses: record?.addresses ?? [])
+                peer.times.departBy = now + departureTimeout
+            }
+            aligned.append(peer)
+        }
+        leadership.progress = aligned
+        forgetTransfers()
+        for slot in membership.members.indices where membership.members[slot].promoteWhenCaughtUp {
+            _ = beginCatchUp(slot)
+        }
+    }
+
     mutating func commitConfigurations() {
         let before = committed.id
         let wasRemoved = isRemoved

@@ -71,16 +71,6 @@ extension RaftEngine {
         }
     }
 
-    /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an
-    /// earlier state, or its log is corrupt (rules L3, M10).
-    mutating func suspect(_ slot: Int) {
-        effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
-        peers[slot].isSuspect = true
-        // Replies that the peer sent before its loss must not clear the suspicion.
-        peers[slot].beginStream()
-        notifyIfSuspect(slot)
-    }
-
     // MARK: Commitment
 
     /// Commits the entries that are durable on a quorum, if the last of them is of this leader's own term (rule C1).
@@ -119,12 +109,6 @@ extension RaftEngine {
             if slot == own { return written }
             return peers[slot].isSuspect ? .zero : peers[slot].matchIndex
         }
-    }
-
-    /// Stops counting entries as uncommitted once they are committed and durable on this node. A leader with a slow
-    /// disk therefore accepts fewer commands (rule P8).
-    mutating func releaseUncommitted() {
-        leadership.uncommitted.acknowledge(through: min(commitIndex, log.flushed))
     }
 
     /// Raises the commit index, never lowers it (rule C2).

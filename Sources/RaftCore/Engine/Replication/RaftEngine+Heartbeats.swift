@@ -59,7 +59,7 @@ extension RaftEngine {
         }
     }
 
-    private mutating func sendHeartbeat(to slot: Int) {
+    mutating func sendHeartbeat(to slot: Int) {
         let peer = peers[slot].member
         if peer == member { return }
         // `previous` is the peer's `matchIndex`, so a heartbeat that overtakes an AppendEntries request causes no false
@@ -75,42 +75,6 @@ extension RaftEngine {
                     term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound,
                     obstacle: obstacleToForwarding(by: slot), time: stamp())),
             to: peer)
-    }
-
-    /// Returns the restriction on the commands that a peer forwards; nil if there is none (rule W9).
-    func obstacleToForwarding(by slot: Int) -> ForwardingObstacle? {
-        let announced = leadership.admission.obstacle
-        if announced?.rejectsAll == true { return announced }
-        if !hasReached(peers[slot].member.id) { return .undialled }
-        if let heard = peers[slot].times.lastHeard, now - heard > 2 * options.electionTimeout.upperBound {
-            return .unheard
-        }
-        return announced
-    }
-
-    /// Tells an idle peer the new commit index with a heartbeat, usually after a short delay, which gives the next
-    /// request a chance to carry it.
-    mutating func announceCommit(for slot: Int) {
-        guard peers[slot].lacks(commit: commitIndex) else { return }
-        // The callers of forwarded commands wait on that peer (rule W10).
-        if peers[slot].sentCommit < peers[slot].awaitedIndex {
-            return sendHeartbeat(to: slot)
-        }
-        guard times.commitNotice == .distantFuture else { return }
-        times.commitNotice = now + options.heartbeatInterval / 16
-        leadership.noticedCommit = commitIndex
-    }
-
-    mutating func commitNoticeDeadlineReached() {
-        times.commitNotice = .distantFuture
-        guard role == .leader else { return }
-        for slot in progress.indices where peers[slot].lacks(commit: leadership.noticedCommit) {
-            sendHeartbeat(to: slot)
-        }
-        // The next request may still carry a commit that is younger than this notice.
-        for slot in progress.indices where peers[slot].mode == .replicate {
-            announceCommit(for: slot)
-        }
     }
 
     // MARK: Replies
@@ -149,31 +113,5 @@ extension RaftEngine {
         if case .snapshot(let index) = reply.request, let slot = peerSlot(of: sender) {
             provideSnapshot(through: index, to: slot)
         }
-    }
-
-    /// Finds out whether requests were lost. A slow disk does not look like a loss, because the accepted index rises as
-    /// soon as a request arrives.
-    private mutating func noticeLoss(_ slot: Int, accepted: LogIndex) {
-        let isWaiting = accepted < peers[slot].nextIndex.previous
-        if accepted > peers[slot].acceptedIndex || !isWaiting {
-            peers[slot].acceptedIndex = max(accepted, peers[slot].acceptedIndex)
-            peers[slot].times.stalledSince = nil
-        }
-        guard isWaiting else { return }
-        guard let since = peers[slot].times.stalledSince else {
-            peers[slot].times.stalledSince = now
-            return
-        }
-        let timeout = max(peers[slot].times.lossTimeout, options.electionTimeout.lowerBound)
-        guard now - since >= timeout + roundTrip(to: slot) else { return }
-        // The peer has just answered a heartbeat, and the question is small, so a longer backoff would only delay it.
-        peers[slot].times.lossTimeout = min(2 * timeout, options.electionTimeout.upperBound)
-        peers[slot].times.stalledSince = nil
-        // The entries may only be slow, and retransmissions would congest a slow link further. An empty request follows
-        // them instead. If they were lost, the peer answers it with a conflict (rule P9).
-        if peers[slot].nextIndex.previous < log.base.index {
-            return restart(slot, from: accepted.next)
-        }
-        sendRequest(.empty, to: slot)
     }
 }

@@ -20,15 +20,6 @@ extension RaftEngine {
         append(builder.finish())
     }
 
-    /// Appends a pulse. It has no timestamp, so nothing expires at it (rule H5).
-    @inline(never)
-    mutating func appendPulse() {
-        precondition(role == .leader, "only a leader admits entries")
-        var builder = EntryBatchBuilder(firstIndex: log.last.index.next)
-        builder.append(.pulse, term: term, payload: [])
-        append(builder.finish())
-    }
-
     // MARK: Proposals
 
     /// Appends entries at the end of this leader's log, like `Input.proposed`. They were admitted before.

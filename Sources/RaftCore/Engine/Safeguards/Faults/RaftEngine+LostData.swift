@@ -31,6 +31,16 @@ extension RaftEngine {
 
     // MARK: Suspects (rule L3)
 
+    /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an
+    /// earlier state, or its log is corrupt (rules L3, M10).
+    mutating func suspect(_ slot: Int) {
+        effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
+        peers[slot].isSuspect = true
+        // Replies that the peer sent before its loss must not clear the suspicion.
+        peers[slot].beginStream()
+        notifyIfSuspect(slot)
+    }
+
     /// Tells a peer that lacks entries which it had acknowledged to take a new incarnation.
     /// - Parameter number: The number of the peer's question; zero if the peer asked nothing.
     mutating func notifyIfSuspect(_ slot: Int, answering number: UInt64 = 0) {

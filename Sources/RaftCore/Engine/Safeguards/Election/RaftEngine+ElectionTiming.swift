@@ -1,0 +1,28 @@
+import RaftMembership
+
+// Adjustments to the randomized election timeout of §5.2: a delay for nodes that should not lead (rules V16, H8), a
+// backoff for slow disks (rule V18), and a warning if votes take too long for the timeout (rule P10).
+extension RaftEngine {
+    /// Restarts the election timeout for an election that is in progress, with the backoff.
+    ///
+    /// Each vote waits for a disk. If that takes longer than the timeout, every election is overtaken by the next one.
+    /// A pre-vote needs no disk and disturbs nobody, so one that fails is retried without backoff (rule V18).
+    mutating func awaitElection() {
+        resetElectionDeadline()
+        guard election.backoff > 1 else { return }
+        let extra = (election.backoff - 1) * times.random.next(in: options.electionTimeout)
+        times.election = times.election + extra
+    }
+
+    // MARK: Late votes
+
+    /// Reports a late answer, also one to an earlier campaign. Without a leader, nothing else measures round trips.
+    mutating func reportIfLate(_ reply: VoteReply, from voter: Member) {
+        guard reply.round <= election.campaign, election.campaign - reply.round < times.campaigns.count, isMember(voter)
+        else { return }
+        let time = now - times.campaigns[times.campaigns.count - 1 - Int(election.campaign - reply.round)]
+        if time > options.longRoundTrip {
+            effects.append(.trace(.voteLate(voter.id, nanoseconds: time)))
+        }
+    }
+}

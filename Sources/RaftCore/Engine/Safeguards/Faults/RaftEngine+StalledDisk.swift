@@ -1,0 +1,91 @@
+import RaftMembership
+
+// A disk that stalls (rule D5). Heartbeats need no disk, so Raft alone would keep such a leader in office, although it
+// can apply nothing.
+extension RaftEngine {
+    /// Whether the oldest pending write takes too long (rule D5).
+    func isDiskStalled() -> Bool {
+        guard let oldest = times.writes.first else { return false }
+        return now - oldest.submitted > options.diskStall
+    }
+
+    /// Whether the other voters are a quorum without this node. If not, an election would need a write to this disk,
+    /// and nobody could add a new incarnation of this node.
+    var canOthersElect: Bool {
+        let own = ownSlot
+        return quorum.isSatisfied { $0 != own }
+    }
+
+    /// The highest index that is durable on a quorum without this leader.
+    private var indexStoredByOthers: LogIndex {
+        let own = ownSlot
+        return quorum.greatestReached(lowest: LogIndex.zero) { slot in
+            slot == own || peers[slot].isSuspect ? .zero : peers[slot].matchIndex
+        }
+    }
+
+    /// Measures for how long this leader has lacked entries that the others have stored. Runs with each heartbeat.
+    mutating func measureDiskLag() {
+        let stored = indexStoredByOthers
+        times.diskLag.update(reached: log.flushed, next: stored, at: times.now)
+    }
+
+    /// Writes the hard state if commits may have waited for a read during `diskStall`. Runs with each heartbeat.
+    ///
+    /// Only a pending write shows that a disk hangs. But a leader at its limit of uncommitted entries appends nothing,
+    /// not even a pulse. If its quorum needs a peer for which it cannot read, it would lead for ever (rules D5, P8).
+    mutating func probeDiskIfBlocked() {
+        // A transfer that times out is offered again and forgets its read, so any unfinished one counts.
+        let isReading = progress.contains(where: \.isReading) || transfers.contains { $0.phase != .catchingUp }
+        let isBlocked = isReading && commitIndex < log.last.index && times.writes.isEmpty && !logSpace.isFull
+        guard isBlocked else {
+            times.diskProbe = .distantFuture
+            return
+        }
+        times.diskProbe = min(times.diskProbe, now + options.diskStall)
+        guard now >= times.diskProbe else { return }
+        times.diskProbe = .distantFuture
+        persist()
+    }
+
+    /// Whether a leader with a stalled disk gives way (rule D5).
+    ///
+    /// Disks often share their storage and stall together, and an election would then only prolong the outage. So the
+    /// others must have stored what this leader could not. They need a lead of `diskStall`, because one of several
+    /// equally slow disks is always the last. A very long stall needs no such evidence: it may itself keep entries
+    /// from the others, or they may be able to reach a voter that this leader cannot.
+    var mustStepDownForDisk: Bool {
+        let isOutpaced = times.diskLag.waited(at: now) > options.diskStall
+        return canOthersElect && (isOutpaced || stallTime > 5 * options.diskStall)
+    }
+
+    /// Keeps the leadership while the disk stalls and no quorum does better. Waiting calls fail with an unknown outcome
+    /// after some time (rules D5, W1).
+    mutating func waitForDisk() {
+        guard times.waiters == .distantFuture, indexStoredByOthers <= log.flushed else { return }
+        times.waiters = now + 4 * options.diskStall
+        effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: true)))
+    }
+
+    /// Lets callers wait without a time limit again, once no write is late.
+    mutating func endWaitForDisk() {
+        if !logSpace.isFull, !isDiskStalled() {
+            times.waiters = .distantFuture
+        }
+    }
+
+    /// The age of the oldest pending write in nanoseconds; zero if there is none.
+    private var stallTime: UInt64 { now - (times.writes.first?.submitted ?? now) }
+
+    /// Gives up the leadership because this disk stalls, without waiting for any write. Other nodes may commit what was
+    /// proposed here, so its outcome is unknown (rule D5).
+    mutating func stepDownForDiskStall() {
+        effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: false)))
+        if let slot = successors.first(where: { peers[$0].matchIndex == log.last.index }) {
+            endLease()
+            send(.timeoutNow(TimeoutNow(term: term, last: log.last)), to: peers[slot].member)
+        }
+        becomeFollower(of: nil)
+        effects.append(.abandon)
+    }
+}
