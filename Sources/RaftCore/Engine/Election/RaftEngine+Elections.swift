@@ -16,12 +16,6 @@ package struct Election: Hashable, Sendable {
     /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
     private(set) var transferredFrom = Term.zero
     private(set) var owedVote: PendingVote?
-    /// Whether this node has had a leader since its start.
-    var hasKnownLeader = false
-    /// The voters whose answers this pre-vote awaits, even if a quorum has granted it (rule V19).
-    private(set) var awaited: [Member] = []
-    /// The voters that have let an awaited pre-vote expire, and have not answered since. None of them is in `awaited`.
-    private var silent: [Member] = []
     /// The number of election timeouts since the last message from a leader.
     var timeouts: UInt64 = 0
     /// The number of terms that this node has entered since it last had a leader.
@@ -30,6 +24,8 @@ package struct Election: Hashable, Sendable {
     var promiseTerm = Term.zero
     /// The term whose leadership a caller gave to this node. Priorities do not end that leadership (rule T3).
     var chosenTerm = Term.zero
+    /// The voters that could still veto the current pre-vote (rule V19).
+    var vetoes = PendingVetoes()
 
     /// The factor of the time that this node allows for the election of its term. It doubles with each earlier term
     /// that has passed without a leader, up to 32 (rule V18).
@@ -45,19 +41,6 @@ package struct Election: Hashable, Sendable {
     mutating func endCampaign() {
         votes = []
         transferredFrom = .zero
-    }
-
-    /// Makes the next pre-vote wait for these voters, unless one has left an earlier one unanswered.
-    mutating func awaitAnswers(of voters: [Member]) {
-        silent = voters.filter { silent.contains($0) || awaited.contains($0) }
-        awaited = voters.filter { !silent.contains($0) }
-    }
-
-    mutating func recordAnswer(of voter: Member, to round: UInt64) {
-        silent.removeAll { $0 == voter }
-        if round == campaign {
-            awaited.removeAll { $0 == voter }
-        }
     }
 
     mutating func countVote(of slot: Int) {
@@ -112,17 +95,9 @@ extension RaftEngine {
         startPreVote()
     }
 
-    /// Sets a new random election timeout, so that split votes do not repeat (rule V11). A node with low priority waits
-    /// longer, but less so with each timeout that passes (rule V16).
+    /// Sets a new random election timeout, so that split votes do not repeat (§5.2, rule V11).
     mutating func resetElectionDeadline() {
-        // A node with a fault should lead only if no other can. So its shortest wait is the longest one of a voter with
-        // priority 0 (rule H8).
-        let longest = options.electionTimeout.upperBound
-        let priorityDelay =
-            eligibility.campaignsLast
-            ? 2 * longest - options.electionTimeout.lowerBound : UInt64(10 - options.electionPriority) * longest / 10
-        let left = 3 - min(3, election.timeouts)
-        times.election = now + times.random.next(in: options.electionTimeout) + priorityDelay * left / 3
+        times.election = now + times.random.next(in: options.electionTimeout) + campaignDelay
     }
 
     /// Starts a pre-vote: asks the voters whether this node could win an election, without changing any node's term
@@ -130,11 +105,7 @@ extension RaftEngine {
     private mutating func startPreVote() {
         change(role: .preCandidate, leader: nil)
         beginCampaign(transferredFrom: .zero)
-        // A node that has restarted cannot know that its data is current until it has had a leader. If a majority was
-        // rolled back, its votes would come before the veto of an intact voter that is farther away (rule V19).
-        let mayBeRolledBack = hard.startCounter > 1 && !election.hasKnownLeader
-        let connected = mayBeRolledBack ? others.filter { membership.isVoter($0) && hasReached($0.id) } : []
-        election.awaitAnswers(of: connected)
+        awaitVetoes()
         effects.append(.trace(.electionStarted(term.next, isPreVote: true)))
         countOwnVote()
         for peer in others {
@@ -164,9 +135,7 @@ extension RaftEngine {
         assert(!log.isHardStatePending, "votes are requested only for a durable candidacy (V2)")
         // Restart the timeout, so that the voters have all of it to answer, however slow the disk was.
         awaitElection()
-        if let last = times.campaigns.indices.last {
-            times.campaigns[last] = now
-        }
+        postponeCampaignStart()
         countOwnVote()
         for peer in others {
             requestVote(of: peer, term: term, isPreVote: false)
@@ -176,10 +145,7 @@ extension RaftEngine {
     }
 
     private mutating func beginCampaign(transferredFrom: Term) {
-        if times.campaigns.count == 64 {
-            times.campaigns.removeFirst()
-        }
-        times.campaigns.append(now)
+        recordCampaignStart()
         election.beginCampaign(among: membership.members.count, transferredFrom: transferredFrom)
     }
 
@@ -202,7 +168,7 @@ extension RaftEngine {
         guard election.isWon(by: quorum) else { return }
         switch role {
         case .preCandidate:
-            if election.awaited.isEmpty {
+            if election.vetoes.awaited.isEmpty {
                 startElection()
             }
         case .candidate:
@@ -215,17 +181,13 @@ extension RaftEngine {
 
     mutating func receive(_ reply: VoteReply, from voter: Member) {
         reportIfLate(reply, from: voter)
-        election.recordAnswer(of: voter, to: reply.round)
+        election.vetoes.recordReply(of: voter, isCurrent: reply.round == election.campaign)
         // A rejection can show a higher term. A granted pre-vote only repeats the requested term, which no node has
         // entered yet.
         if reply.term > term {
             return adoptTerm(reply.term, from: voter)
         }
-        // Such a candidate can win only with voters that have lost data, as after a restore of all volumes. It leaves
-        // the election to the node that has the entries, also if that one's answer to the pre-vote comes late (M10).
-        if reply.lacksCommittedEntries, membership.isVoter(voter), election.campaign &- reply.round <= 1 {
-            election.endCampaign()
-        }
+        withdrawIfVetoed(by: reply, from: voter)
         let asked = role == .preCandidate ? term.next : term
         let isAnswer =
             reply.isPreVote == (role == .preCandidate) && reply.round == election.campaign && reply.askedTerm == asked
@@ -318,13 +280,12 @@ extension RaftEngine {
         if !isGranted {
             effects.append(.trace(.voteRejected(candidate, request.term, isPreVote: request.isPreVote)))
         }
-        // The candidate gives way, so this node must be able to take its place.
-        let isOutdated = !isGranted && request.last.index < commitIndex && mayCampaign
+        let isVeto = !isGranted && mustVeto(request)
         send(
             .voteReply(
                 VoteReply(
                     term: term, askedTerm: request.term, round: request.round, isPreVote: request.isPreVote,
-                    isGranted: isGranted, lacksCommittedEntries: isOutdated)),
+                    isGranted: isGranted, lacksCommittedEntries: isVeto)),
             to: candidate)
     }
 }

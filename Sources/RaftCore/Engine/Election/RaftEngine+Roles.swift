@@ -91,7 +91,7 @@ extension RaftEngine {
         }
         if newLeader != nil {
             election.leaderlessTerms = 0
-            election.hasKnownLeader = true
+            election.vetoes.hasKnownLeader = true
         }
         if newLeader != leader {
             leader = newLeader

@@ -95,10 +95,7 @@ extension RaftEngine {
             reportCorruption(to: sender, stream: heartbeat.stream)
             guard heartbeat.previous.index == .zero else { return }
         }
-        // A leader sends entries or a snapshot to a node that is behind. Otherwise the index was wrong (rule N6).
-        if now > times.lastRequest + options.electionTimeout.upperBound, snapshots.receiving == nil {
-            leaderCommit = .zero
-        }
+        expireLeaderCommit()
         // A heartbeat builds on what this node has acknowledged. It is checked like any other request, because a node
         // that has lost those entries must not commit others in their place (rule L3).
         let hasMatch = matches(heartbeat.previous)
@@ -169,16 +166,7 @@ extension RaftEngine {
         }
         guard position < entries.count else { return true }
         let fresh = entries.slice(from: entries.firstIndex + position)
-        guard fresh.term(at: fresh.count - 1) <= term else {
-            // Ignoring the entry is safe, so the node reports it and continues.
-            effects.append(.trace(.protocolViolation("the leader of term \(term) sent an entry of a later term")))
-            return false
-        }
-        guard fresh.term(at: 0) >= (log.terms.term(at: fresh.firstIndex.previous) ?? log.base.term) else {
-            reject("the leader of term \(term) sent entry \(fresh.firstIndex) with a term below the one before")
-            return false
-        }
-        guard checkMeaning(of: fresh) else { return false }
+        guard validateTerms(of: fresh), checkMeaning(of: fresh) else { return false }
         if log.corruption != nil, fresh.firstIndex == log.last.index.next {
             return repair(with: fresh)
         }

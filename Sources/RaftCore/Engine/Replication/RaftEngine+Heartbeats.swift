@@ -8,15 +8,8 @@ extension RaftEngine {
             times.heartbeat = .distantFuture
             return
         }
-        measureDiskLag()
-        probeDiskIfBlocked()
-        if isDiskStalled() {
-            if mustStepDownForDisk {
-                stepDownForDiskStall()
-                return
-            }
-            waitForDisk()
-        }
+        stepDownIfDiskStalled()
+        guard role == .leader else { return }
         guard hasLiveQuorum(within: options.electionTimeout.upperBound) else {
             stepDownWithoutQuorum()
             return
@@ -96,11 +89,7 @@ extension RaftEngine {
                 guard slot < progress.count, peers[slot].member == sender else { return }
             }
         }
-        updateDiskState(of: slot, isDiskFull: reply.isDiskFull)
-        peers[slot].reportedFaults = reply.faults
-        peers[slot].request = reply.request
-        peers[slot].fitness = reply.fitness
-        peers[slot].space = reply.space
+        recordCondition(of: slot, from: reply)
         if peers[slot].isProbing, !reply.isDiskFull, reply.accepted >= peers[slot].nextIndex.previous {
             // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
             peers[slot].endProbe()

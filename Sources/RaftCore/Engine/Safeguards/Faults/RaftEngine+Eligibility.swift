@@ -30,6 +30,15 @@ extension RaftEngine {
         return faults
     }
 
+    /// Records the faults, the fitness and the disk space that a peer reports in its reply to a heartbeat.
+    mutating func recordCondition(of slot: Int, from reply: HeartbeatReply) {
+        updateDiskState(of: slot, isDiskFull: reply.isDiskFull)
+        peers[slot].reportedFaults = reply.faults
+        peers[slot].request = reply.request
+        peers[slot].fitness = reply.fitness
+        peers[slot].space = reply.space
+    }
+
     /// Returns whether a peer has replied to a heartbeat of this leader, so that its condition and settings are known.
     func hasReported(_ slot: Int) -> Bool { peers[slot].reportedFaults != nil }
 }

@@ -83,6 +83,21 @@ extension RaftEngine {
         fail(because: "node \(peer) runs a newer release: \(reason)")
     }
 
+    /// Returns whether the terms of new entries lie between the preceding entry's term and the current term.
+    @inline(__always)
+    mutating func validateTerms(of fresh: EntryBatch) -> Bool {
+        guard fresh.term(at: fresh.count - 1) <= term else {
+            // Ignoring the entry is safe, so the node reports it and continues.
+            effects.append(.trace(.protocolViolation("the leader of term \(term) sent an entry of a later term")))
+            return false
+        }
+        guard fresh.term(at: 0) >= (log.terms.term(at: fresh.firstIndex.previous) ?? log.base.term) else {
+            reject("the leader of term \(term) sent entry \(fresh.firstIndex) with a term below the one before")
+            return false
+        }
+        return true
+    }
+
     /// Checks entries before anything of them is written. Rejects an entry of a kind or with extensions that this
     /// release does not know (rule L13), and a configuration that is invalid or belongs to another cluster.
     mutating func checkMeaning(of batch: EntryBatch) -> Bool {

@@ -3,6 +3,18 @@ import RaftMembership
 // A disk that stalls (rule D5). Heartbeats need no disk, so Raft alone would keep such a leader in office, although it
 // can apply nothing.
 extension RaftEngine {
+    /// Checks this leader's disk, and steps down if it stalls while others could do better. Runs with each heartbeat.
+    mutating func stepDownIfDiskStalled() {
+        measureDiskLag()
+        probeDiskIfBlocked()
+        guard isDiskStalled() else { return }
+        if mustStepDownForDisk {
+            stepDownForDiskStall()
+        } else {
+            waitForDisk()
+        }
+    }
+
     /// Whether the oldest pending write takes too long (rule D5).
     func isDiskStalled() -> Bool {
         guard let oldest = times.writes.first else { return false }
@@ -25,7 +37,7 @@ extension RaftEngine {
     }
 
     /// Measures for how long this leader has lacked entries that the others have stored. Runs with each heartbeat.
-    mutating func measureDiskLag() {
+    private mutating func measureDiskLag() {
         let stored = indexStoredByOthers
         times.diskLag.update(reached: log.flushed, next: stored, at: times.now)
     }
@@ -34,7 +46,7 @@ extension RaftEngine {
     ///
     /// Only a pending write shows that a disk hangs. But a leader at its limit of uncommitted entries appends nothing,
     /// not even a pulse. If its quorum needs a peer for which it cannot read, it would lead for ever (rules D5, P8).
-    mutating func probeDiskIfBlocked() {
+    private mutating func probeDiskIfBlocked() {
         // A transfer that times out is offered again and forgets its read, so any unfinished one counts.
         let isReading = progress.contains(where: \.isReading) || transfers.contains { $0.phase != .catchingUp }
         let isBlocked = isReading && commitIndex < log.last.index && times.writes.isEmpty && !logSpace.isFull
@@ -54,14 +66,14 @@ extension RaftEngine {
     /// others must have stored what this leader could not. They need a lead of `diskStall`, because one of several
     /// equally slow disks is always the last. A very long stall needs no such evidence: it may itself keep entries
     /// from the others, or they may be able to reach a voter that this leader cannot.
-    var mustStepDownForDisk: Bool {
+    private var mustStepDownForDisk: Bool {
         let isOutpaced = times.diskLag.waited(at: now) > options.diskStall
         return canOthersElect && (isOutpaced || stallTime > 5 * options.diskStall)
     }
 
     /// Keeps the leadership while the disk stalls and no quorum does better. Waiting calls fail with an unknown outcome
     /// after some time (rules D5, W1).
-    mutating func waitForDisk() {
+    private mutating func waitForDisk() {
         guard times.waiters == .distantFuture, indexStoredByOthers <= log.flushed else { return }
         times.waiters = now + 4 * options.diskStall
         effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: true)))
@@ -79,7 +91,7 @@ extension RaftEngine {
 
     /// Gives up the leadership because this disk stalls, without waiting for any write. Other nodes may commit what was
     /// proposed here, so its outcome is unknown (rule D5).
-    mutating func stepDownForDiskStall() {
+    private mutating func stepDownForDiskStall() {
         effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: false)))
         if let slot = successors.first(where: { peers[$0].matchIndex == log.last.index }) {
             endLease()

@@ -28,4 +28,13 @@ extension RaftEngine {
         }
         return announced
     }
+
+    /// Forgets the leader's commit index if no request has followed it for an election timeout.
+    ///
+    /// A leader sends entries or a snapshot to a node that is behind. Otherwise the index was wrong (rule N6).
+    mutating func expireLeaderCommit() {
+        if now > times.lastRequest + options.electionTimeout.upperBound, snapshots.receiving == nil {
+            leaderCommit = .zero
+        }
+    }
 }
