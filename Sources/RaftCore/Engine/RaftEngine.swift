@@ -159,61 +159,79 @@ package struct RaftEngine: Hashable, Sendable {
         }
         times.now = now
         switch input {
+        // The paper: elections and log replication (§5).
         case .started: start()
-        case .stopped: stop()
         case .received(let envelope): return receive(envelope, at: now)
+        case .deadlineReached: deadlineReached()
         case .proposed(let entries, let origin): return propose(entries, bytes: 0, for: origin, at: now)
-        case .pulseAdmitted: appendPulse()
         case .persisted(let id): persisted(id)
-        case .writesRejected(let ids, let reason): writesRejected(ids, reason)
-        case .diskProbed(let hasSpace): diskProbed(hasSpace)
-        case .commitRecordDue: recordCommit()
-        case .conditionChanged(let condition): conditionChanged(to: condition)
-        // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
-        case .applied(let index, let time): return applied(through: index, time: time)
-        case .admissionChanged(let notice): admissionChanged(notice)
-        case .logTimeRead: advanceLogTime()
-        case .machineHalted(let halt): machineHalted(halt)
-        case .snapshotNeeded(let index): snapshots.neededThrough = index
-        case .corruptionFound(let index): snapshots.corruptionFoundAt = index
         case .entriesRead(let batch, let peer, let stream): entriesRead(batch, for: peer, stream: stream)
-        case .snapshotTaken(let order, let result): snapshotTaken(order, result)
-        case .snapshotStreamOpened(let order, let snapshot): streamOpened(order, as: snapshot)
-        case .snapshotStreamFailed(let order, let error): streamFailed(order, error)
-        case .snapshotRead(let bytes, let offset, let peer, let stream):
-            snapshotRead(bytes, at: offset, for: peer, stream: stream)
-        case .snapshotCorrupt(let id, let reason): snapshotCorrupt(id, reason)
-        case .snapshotReceived(let id, let written, let isWhole):
-            snapshotReceived(id, written: written, isWhole: isWhole)
-        case .snapshotNotReceived(let id, let reason): snapshotNotReceived(id, reason)
-        case .snapshotDoesNotFit(let id, let missingBytes): snapshotDoesNotFit(id, missingBytes: missingBytes)
-        case .snapshotRequested(let id, let compacts, let notAfter):
-            requestSnapshot(id, compacts: compacts, notAfter: notAfter)
-        case .readRequested(let id, let kind): requestRead(id, kind)
-        case .readRequestDue: sendDueReadRequest()
-        case .bootstrapRequested(let id, let members): bootstrap(id, members)
+        case .applied(let index, let time):
+            // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
+            return applied(through: index, time: time)
+        case .connected(let member): connected(member)
+        case .stopped: stop()
+
+        // The paper: membership changes (§6).
         case .changeRequested(let id, let request): change(id, request)
-        case .auditChanged(let previous, let audit): changeAudit(from: previous, to: audit)
-        case .autopilotEnabled(let voters): enableAutopilot(voters: voters)
-        case .joinableClusterChanged(let cluster): joining.restrict(to: cluster)
+        case .unreachable(let id, let reason): newcomerUnreachable(id, reason)
         case .callGivenUp(let id):
             cancelChange(id)
             cancelBootstrap(id)
+
+        // The paper: snapshots (§7).
+        case .snapshotRequested(let id, let compacts, let notAfter):
+            requestSnapshot(id, compacts: compacts, notAfter: notAfter)
+        case .snapshotTaken(let order, let result): snapshotTaken(order, result)
+        case .snapshotRead(let bytes, let offset, let peer, let stream):
+            snapshotRead(bytes, at: offset, for: peer, stream: stream)
+        case .snapshotReceived(let id, let written, let isWhole):
+            snapshotReceived(id, written: written, isWhole: isWhole)
+        case .snapshotNotReceived(let id, let reason): snapshotNotReceived(id, reason)
+
+        // The paper: reads (§8).
+        case .readRequested(let id, let kind): requestRead(id, kind)
+
+        // The dissertation: leadership transfer, follower reads, the log's time, snapshots of an on-disk state.
         case .transferRequested(let id, let target, let givesUp, let reason):
             requestLeaderTransfer(id, to: target, givesUp: givesUp, because: reason)
-        case .connected(let member): connected(member)
-        case .reached(let member, let versions, let isEmpty): reached(member, knowing: versions, isEmpty: isEmpty)
-        case .peerRolledBack(let peer, let evidence): recordRollback(of: peer, evidence: evidence)
-        case .peerStores(let peer, let time): knownPeers.endDoubt(about: peer, raisedBefore: time)
+        case .readRequestDue: sendDueReadRequest()
+        case .logTimeRead: advanceLogTime()
+        case .snapshotStreamOpened(let order, let snapshot): streamOpened(order, as: snapshot)
+        case .snapshotStreamFailed(let order, let error): streamFailed(order, error)
+
+        // Safeguards: admission control and idle nodes.
+        case .admissionChanged(let notice): admissionChanged(notice)
+        case .pulseAdmitted: appendPulse()
+        case .commitRecordDue: recordCommit()
+
+        // Safeguards: formation, the autopilot and versions.
+        case .bootstrapRequested(let id, let members): bootstrap(id, members)
+        case .namesakesChanged(let namesakes): namesakesChanged(namesakes)
+        case .joinableClusterChanged(let cluster): joining.restrict(to: cluster)
+        case .autopilotEnabled(let voters): enableAutopilot(voters: voters)
         case .learnerApplied(let learner, let index): learnerApplied(learner, through: index)
+        case .reached(let member, let versions, let isEmpty): reached(member, knowing: versions, isEmpty: isEmpty)
         case .disconnected(let id):
             knownPeers.forgetVersions(of: id)
             joining.discardAnswer(of: id)
-        case .namesakesChanged(let namesakes): namesakesChanged(namesakes)
-        case .unreachable(let id, let reason): newcomerUnreachable(id, reason)
         case .futureMessage(let peer, let term, let reason):
             receivedUnreadable(from: peer, in: term, reason: reason)
-        case .deadlineReached: deadlineReached()
+
+        // Safeguards: full and slow disks.
+        case .conditionChanged(let condition): conditionChanged(to: condition)
+        case .writesRejected(let ids, let reason): writesRejected(ids, reason)
+        case .diskProbed(let hasSpace): diskProbed(hasSpace)
+        case .snapshotDoesNotFit(let id, let missingBytes): snapshotDoesNotFit(id, missingBytes: missingBytes)
+
+        // Safeguards: halts, corruption and lost data.
+        case .machineHalted(let halt): machineHalted(halt)
+        case .snapshotNeeded(let index): snapshots.neededThrough = index
+        case .corruptionFound(let index): snapshots.corruptionFoundAt = index
+        case .snapshotCorrupt(let id, let reason): snapshotCorrupt(id, reason)
+        case .auditChanged(let previous, let audit): changeAudit(from: previous, to: audit)
+        case .peerRolledBack(let peer, let evidence): recordRollback(of: peer, evidence: evidence)
+        case .peerStores(let peer, let time): knownPeers.endDoubt(about: peer, raisedBefore: time)
         }
         endStep()
     }
@@ -286,6 +304,7 @@ package struct RaftEngine: Hashable, Sendable {
 
     private mutating func receive(_ message: Message, from sender: Member, to addressee: Member) {
         switch message {
+        // The paper. A heartbeat is its empty AppendEntries request.
         case .voteRequest(let request): receive(request, from: sender)
         case .voteReply(let reply): receive(reply, from: sender)
         case .appendEntries(let request): receive(request, from: sender)
@@ -294,15 +313,21 @@ package struct RaftEngine: Hashable, Sendable {
         case .heartbeatReply(let reply): receive(reply, from: sender)
         case .installSnapshot(let request): receive(request, from: sender)
         case .installSnapshotReply(let reply): receive(reply, from: sender)
+
+        // The dissertation.
         case .timeoutNow(let message): receive(message, from: sender)
-        case .removed(let message): receive(message, from: sender)
         case .readIndex(let question): receive(question, from: sender)
         case .readIndexReply(let reply): receive(reply, from: sender)
+
+        // Safeguards.
+        case .removed(let message): receive(message, from: sender)
         case .logCorrupt(let message): receive(message, from: sender)
         case .formationQuery(let query): receive(query, from: sender)
         case .formationAnswer(let answer): receive(answer, from: sender)
         case .adopt(let adopt): receive(adopt, from: sender, to: addressee)
         case .outdatedIncarnation(let message): receive(message, from: sender, to: addressee)
+
+        // The driver handles these.
         case .forwardedCommands, .commandsRejected, .report, .advertisement, .standing: break
         }
     }
