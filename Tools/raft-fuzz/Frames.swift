@@ -20,14 +20,14 @@ struct MemberFrames: FuzzTarget {
             (.command, EntryExtensions(call: call, keyed: keyed), [1]),
         ]
         var messages: [Message] = [
-            .installSnapshot(InstallSnapshot(term: 1, stream: 1, snapshot: snapshot, offset: 0, bytes: [1])),
+            .installSnapshot(InstallSnapshot(term: 1, attempt: 1, snapshot: snapshot, offset: 0, bytes: [1])),
             .report(WireJSON.encode(try MemberReport.sample())),
         ]
         for (kind, extensions, payload) in entries {
             var builder = EntryBatchBuilder(firstIndex: 2)
             builder.append(kind, term: 1, extensions: extensions.encode(), payload: payload)
             let append = AppendEntries(
-                term: 1, stream: 1, sequence: 1, previous: snapshot.last, leaderCommit: 1, entries: builder.finish())
+                term: 1, attempt: 1, sequence: 1, previous: snapshot.last, leaderCommit: 1, entries: builder.finish())
             messages.append(.appendEntries(append))
         }
         let member = Member(id: 1, incarnation: 1)

@@ -6,7 +6,7 @@ package enum Effect: Equatable, Sendable {
     /// Ask storage whether it has space for this number of bytes of entries. Answered with `Input.diskProbed`.
     case probeDisk(bytes: Int)
     /// Read entries from storage for a peer that needs entries older than the cache. Answered with `Input.entriesRead`.
-    case readEntries(from: LogIndex, through: LogIndex, for: NodeID, stream: UInt32)
+    case readEntries(from: LogIndex, through: LogIndex, for: NodeID, attempt: UInt32)
     /// Write the state machine's state as the body of this snapshot, after everything ordered so far has been applied.
     /// The body determines the snapshot's size and checksum. Answered with `Input.snapshotTaken`.
     indirect case takeSnapshot(UInt64, Snapshot)
@@ -16,7 +16,7 @@ package enum Effect: Equatable, Sendable {
     /// Answered with `Input.snapshotStreamOpened` or `Input.snapshotStreamFailed`.
     indirect case openSnapshotStream(UInt64, Snapshot, for: NodeID)
     /// Read a chunk of a snapshot's body for a peer. Answered with `Input.snapshotRead`.
-    indirect case readSnapshot(Snapshot, offset: UInt64, count: Int, for: NodeID, stream: UInt32)
+    indirect case readSnapshot(Snapshot, offset: UInt64, count: Int, for: NodeID, attempt: UInt32)
     /// Write a chunk of a snapshot's body that the leader sent, and verify the body when it is complete. Answered with
     /// `Input.snapshotReceived`.
     indirect case receiveSnapshot(Snapshot, offset: UInt64, [UInt8])

@@ -52,7 +52,7 @@ package enum Input: Sendable {
     /// The write is durable.
     case persisted(WriteID)
     /// Storage answered `Effect.readEntries`. The batch is empty if the entries could not be read.
-    indirect case entriesRead(EntryBatch, for: NodeID, stream: UInt32)
+    indirect case entriesRead(EntryBatch, for: NodeID, attempt: UInt32)
     /// The state machine has applied all entries up to this index, and has reached this time of the log (rule K3).
     case applied(through: LogIndex, time: UInt64 = 0)
     /// A connection to this member was established and authenticated.
@@ -76,7 +76,7 @@ package enum Input: Sendable {
     /// The result of the `Effect.takeSnapshot` with this number.
     indirect case snapshotTaken(UInt64, SnapshotResult)
     /// A chunk of a snapshot's body; nil if the body no longer exists.
-    indirect case snapshotRead([UInt8]?, offset: UInt64, for: NodeID, stream: UInt32)
+    indirect case snapshotRead([UInt8]?, offset: UInt64, for: NodeID, attempt: UInt32)
     /// This number of bytes of a snapshot body from the leader is written. If `isWhole` is true, the body is complete
     /// and its checksum is correct.
     indirect case snapshotReceived(SnapshotID, written: UInt64, isWhole: Bool)

@@ -165,7 +165,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .deadlineReached: deadlineReached()
         case .proposed(let entries, let origin): return propose(entries, bytes: 0, for: origin, at: now)
         case .persisted(let id): persisted(id)
-        case .entriesRead(let batch, let peer, let stream): entriesRead(batch, for: peer, stream: stream)
+        case .entriesRead(let batch, let peer, let attempt): entriesRead(batch, for: peer, attempt: attempt)
         case .applied(let index, let time):
             // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
             return applied(through: index, time: time)
@@ -183,8 +183,8 @@ package struct RaftEngine: Hashable, Sendable {
         case .snapshotRequested(let id, let compacts, let notAfter):
             requestSnapshot(id, compacts: compacts, notAfter: notAfter)
         case .snapshotTaken(let order, let result): snapshotTaken(order, result)
-        case .snapshotRead(let bytes, let offset, let peer, let stream):
-            snapshotRead(bytes, at: offset, for: peer, stream: stream)
+        case .snapshotRead(let bytes, let offset, let peer, let attempt):
+            snapshotRead(bytes, at: offset, for: peer, attempt: attempt)
         case .snapshotReceived(let id, let written, let isWhole):
             snapshotReceived(id, written: written, isWhole: isWhole)
         case .snapshotNotReceived(let id, let reason): snapshotNotReceived(id, reason)

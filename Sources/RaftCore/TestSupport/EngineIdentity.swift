@@ -80,7 +80,7 @@ extension RaftEngine {
         for owed in [following.appendReply, following.heartbeatReply] {
             hasher.combine(owed != nil)
             guard let owed else { continue }
-            hasher.combine(UInt64(owed.stream))
+            hasher.combine(UInt64(owed.attempt))
             hasher.combine(owed.number)
             hasher.combine(owed.hasMatch)
         }
@@ -146,7 +146,7 @@ extension RaftEngine {
             feed(installing.write, &hasher)
         }
         feed(snapshots.naming, &hasher)
-        hasher.combine(UInt64(snapshots.stream))
+        hasher.combine(UInt64(snapshots.attempt))
         hasher.combine(snapshots.calls.count)
         for call in snapshots.calls {
             hasher.combine(call.through.rawValue)
@@ -222,7 +222,7 @@ extension Progress {
         hasher.combine(nextIndex.rawValue)
         hasher.combine(mode == .probe)
         hasher.combine(mode == .snapshot)
-        hasher.combine(UInt64(stream))
+        hasher.combine(UInt64(attempt))
         hasher.combine(sequence)
         hasher.combine(isProbing)
         hasher.combine(probesOwnMatch)

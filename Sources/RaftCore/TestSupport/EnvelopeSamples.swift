@@ -16,7 +16,7 @@ package struct EnvelopeSamples: Sendable {
 
     /// Returns a small, urgent message.
     package func heartbeat(_ number: UInt64) -> Envelope {
-        envelope(.heartbeat(Heartbeat(term: 3, stream: 1, previous: .zero, leaderCommit: .zero, round: number)))
+        envelope(.heartbeat(Heartbeat(term: 3, attempt: 1, previous: .zero, leaderCommit: .zero, round: number)))
     }
 
     /// Returns a bulk message with entries.
@@ -25,7 +25,7 @@ package struct EnvelopeSamples: Sendable {
         return envelope(
             .appendEntries(
                 AppendEntries(
-                    term: 3, stream: 1, sequence: number, previous: previous, leaderCommit: 2, entries: entries)))
+                    term: 3, attempt: 1, sequence: number, previous: previous, leaderCommit: 2, entries: entries)))
     }
 
     /// Returns a message that may travel without a shared cluster (rule M9).
@@ -41,25 +41,25 @@ package struct EnvelopeSamples: Sendable {
             .voteRequest(VoteRequest(term: 9, round: number, isPreVote: false, last: id, transferredFrom: 8)),
             .timeoutNow(TimeoutNow(term: Term(number), last: id, isChosen: true)),
             .removed(Removed(configuration: LogID(term: 9, index: LogIndex(number)))),
-            .logCorrupt(LogCorrupt(term: 9, stream: 2, intact: id, lostSnapshot: LogIndex(number))),
+            .logCorrupt(LogCorrupt(term: 9, attempt: 2, intact: id, lostSnapshot: LogIndex(number))),
             .installSnapshotReply(
                 InstallSnapshotReply(
-                    term: 9, stream: 2, snapshot: SnapshotID(last: id, size: number, checksum: 7), outcome: .wants(3))),
+                    term: 9, attempt: 2, snapshot: SnapshotID(last: id, size: number, checksum: 7), outcome: .wants(3))),
             .installSnapshotReply(
                 InstallSnapshotReply(
-                    term: 9, stream: 2, snapshot: SnapshotID(last: id, size: 8, checksum: 7),
+                    term: 9, attempt: 2, snapshot: SnapshotID(last: id, size: 8, checksum: 7),
                     outcome: .lacksSpace(number))),
             .installSnapshotReply(
                 InstallSnapshotReply(
-                    term: 9, stream: 2, snapshot: SnapshotID(last: id, size: number, checksum: 7),
+                    term: 9, attempt: 2, snapshot: SnapshotID(last: id, size: number, checksum: 7),
                     outcome: .installed(LogIndex(number)))),
             .voteReply(VoteReply(term: 9, askedTerm: 10, round: number, isPreVote: false, isGranted: true)),
-            .appendReply(AppendReply(term: 9, stream: 4, sequence: number, outcome: .matched(77))),
-            .appendReply(AppendReply(term: 9, stream: 5, sequence: number, outcome: .conflict(hint: id))),
-            .heartbeat(Heartbeat(term: 9, stream: 1, previous: id, leaderCommit: 1, round: number)),
+            .appendReply(AppendReply(term: 9, attempt: 4, sequence: number, outcome: .matched(77))),
+            .appendReply(AppendReply(term: 9, attempt: 5, sequence: number, outcome: .conflict(hint: id))),
+            .heartbeat(Heartbeat(term: 9, attempt: 1, previous: id, leaderCommit: 1, round: number)),
             .heartbeatReply(
                 HeartbeatReply(
-                    term: 9, stream: 1, round: number, hasMatch: true, accepted: 12, matched: 11, promise: 150,
+                    term: 9, attempt: 1, round: number, hasMatch: true, accepted: 12, matched: 11, promise: 150,
                     fitness: Fitness(writeMicroseconds: 900, priority: 3, hasSlowDisk: true))),
             .readIndex(ReadIndex(term: 9, start: 3, number: number, asked: Instant(nanoseconds: 77))),
             .readIndexReply(
@@ -112,11 +112,11 @@ extension EnvelopeSamples {
             .voteReply(VoteReply(term: term, askedTerm: term, round: 1, isPreVote: false, isGranted: false)),
             .appendEntries(
                 AppendEntries(
-                    term: term, stream: 1, sequence: 1, previous: .zero, leaderCommit: .zero, entries: .empty)),
-            .appendReply(AppendReply(term: term, stream: 1, sequence: 1, outcome: .conflict(hint: .zero))),
-            .heartbeat(Heartbeat(term: term, stream: 1, previous: .zero, leaderCommit: .zero, round: 1)),
+                    term: term, attempt: 1, sequence: 1, previous: .zero, leaderCommit: .zero, entries: .empty)),
+            .appendReply(AppendReply(term: term, attempt: 1, sequence: 1, outcome: .conflict(hint: .zero))),
+            .heartbeat(Heartbeat(term: term, attempt: 1, previous: .zero, leaderCommit: .zero, round: 1)),
             .heartbeatReply(
-                HeartbeatReply(term: term, stream: 1, round: 1, hasMatch: false, accepted: .zero, matched: .zero)),
+                HeartbeatReply(term: term, attempt: 1, round: 1, hasMatch: false, accepted: .zero, matched: .zero)),
             .readIndexReply(ReadIndexReply(term: term, start: 1, number: 1, asked: .origin, index: nil)),
         ].map(envelope)
     }

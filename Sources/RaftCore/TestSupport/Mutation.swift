@@ -35,7 +35,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case repairAllOnKeep
     case purgeInRepair
     // Progress.
-    case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
+    case assumeMatch, hintMovesMatch, acceptEarlierAttempt, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
     // Reads.
     case readWithoutRound, lateRoundConfirms, forgetReadsOnStepDown, readBeforeApplied
     case leaseFromReceipt, ignoreDrift, leaseWithoutSecondLook, leaseFromMinority, forgetPromise

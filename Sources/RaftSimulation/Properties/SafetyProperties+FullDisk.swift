@@ -24,9 +24,9 @@ extension SafetyProperties {
     ) {
         switch envelope.message {
         case .appendReply(let reply) where reply.term == engine.term && engine.role == .leader:
-            recordDiskState(envelope.from, isDiskFull: reply.isDiskFull, stream: reply.stream, engine)
+            recordDiskState(envelope.from, isDiskFull: reply.isDiskFull, attempt: reply.attempt, engine)
         case .heartbeatReply(let reply) where reply.term == engine.term && engine.role == .leader:
-            recordDiskState(envelope.from, isDiskFull: reply.isDiskFull, stream: reply.stream, engine)
+            recordDiskState(envelope.from, isDiskFull: reply.isDiskFull, attempt: reply.attempt, engine)
         case .timeoutNow where seen.isDiskFull && engine.role == .candidate && seen.role == .follower:
             fail("D4", "\(node.id) takes over, though it knows that its disk is full")
         case .timeoutNow where seen.isHalted && engine.role == .candidate && seen.role == .follower:
@@ -35,9 +35,9 @@ extension SafetyProperties {
         }
     }
 
-    private func recordDiskState(_ peer: Member, isDiskFull: Bool, stream: UInt32, _ engine: RaftEngine) {
+    private func recordDiskState(_ peer: Member, isDiskFull: Bool, attempt: UInt32, _ engine: RaftEngine) {
         // An answer to an earlier attempt that later ones have overtaken is ignored (rule P3).
-        if let progress = engine.progress.first(where: { $0.member == peer }), stream < progress.stream,
+        if let progress = engine.progress.first(where: { $0.member == peer }), attempt < progress.attempt,
             isDiskFull != progress.isDiskFull
         {
             return

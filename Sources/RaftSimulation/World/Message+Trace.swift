@@ -9,36 +9,36 @@ extension Message {
         case .voteReply(let reply):
             "\(name) term \(reply.term) for \(reply.askedTerm) round \(reply.round) \(reply.isGranted ? "yes" : "no")"
         case .appendEntries(let request):
-            "\(name) term \(request.term) stream \(request.stream).\(request.sequence) previous \(request.previous) "
+            "\(name) term \(request.term) attempt \(request.attempt).\(request.sequence) previous \(request.previous) "
                 + "entries \(request.entries.count) commit \(request.leaderCommit)"
         case .appendReply(let reply):
             switch reply.outcome {
             case .matched(let index):
-                "\(name) term \(reply.term) stream \(reply.stream).\(reply.sequence) matched \(index)"
+                "\(name) term \(reply.term) attempt \(reply.attempt).\(reply.sequence) matched \(index)"
                     + (reply.isDiskFull ? ", disk full" : "")
             case .conflict(let hint):
-                "\(name) term \(reply.term) stream \(reply.stream).\(reply.sequence) conflict, try \(hint)"
+                "\(name) term \(reply.term) attempt \(reply.attempt).\(reply.sequence) conflict, try \(hint)"
             }
         case .heartbeat(let beat):
-            "\(name) term \(beat.term) stream \(beat.stream) previous \(beat.previous) commit \(beat.leaderCommit) "
+            "\(name) term \(beat.term) attempt \(beat.attempt) previous \(beat.previous) commit \(beat.leaderCommit) "
                 + "round \(beat.round)"
         case .heartbeatReply(let reply):
-            "\(name) term \(reply.term) stream \(reply.stream) round \(reply.round) "
+            "\(name) term \(reply.term) attempt \(reply.attempt) round \(reply.round) "
                 + (reply.hasMatch ? "accepted \(reply.accepted) matched \(reply.matched)" : "no match")
                 + (reply.isDiskFull ? ", disk full" : "") + (reply.faults.contains(.halted) ? ", halted" : "")
         case .installSnapshot(let request):
-            "\(name) term \(request.term) stream \(request.stream) \(request.snapshot.id) at \(request.offset) "
+            "\(name) term \(request.term) attempt \(request.attempt) \(request.snapshot.id) at \(request.offset) "
                 + "bytes \(request.bytes.count)"
         case .installSnapshotReply(let reply):
             switch reply.outcome {
             case .wants(let offset):
-                "\(name) term \(reply.term) stream \(reply.stream) \(reply.snapshot) wants \(offset)"
-            case .installed(let index): "\(name) term \(reply.term) stream \(reply.stream) installed \(index)"
-            case .lacksSpace(let bytes): "\(name) term \(reply.term) stream \(reply.stream) lacks \(bytes) bytes"
+                "\(name) term \(reply.term) attempt \(reply.attempt) \(reply.snapshot) wants \(offset)"
+            case .installed(let index): "\(name) term \(reply.term) attempt \(reply.attempt) installed \(index)"
+            case .lacksSpace(let bytes): "\(name) term \(reply.term) attempt \(reply.attempt) lacks \(bytes) bytes"
             }
         case .timeoutNow(let message): "\(name) term \(message.term) last \(message.last)"
         case .logCorrupt(let message):
-            "\(name) term \(message.term) stream \(message.stream) intact \(message.intact) "
+            "\(name) term \(message.term) attempt \(message.attempt) intact \(message.intact) "
                 + "lost snapshot \(message.lostSnapshot)"
         case .removed(let message): "\(name) by \(message.configuration)"
         case .readIndex(let question): "\(name) term \(question.term) question \(question.start).\(question.number)"
@@ -80,7 +80,7 @@ extension Message {
         case .appendEntries(let request):
             body(3 << 8)
             body(request.term.rawValue)
-            body(UInt64(request.stream))
+            body(UInt64(request.attempt))
             body(request.sequence)
             id(request.previous)
             body(request.leaderCommit.rawValue)
@@ -89,7 +89,7 @@ extension Message {
         case .appendReply(let reply):
             body(4 << 8 | (reply.isDiskFull ? 2 : 0))
             body(reply.term.rawValue)
-            body(UInt64(reply.stream))
+            body(UInt64(reply.attempt))
             body(reply.sequence)
             switch reply.outcome {
             case .matched(let index):
@@ -102,21 +102,21 @@ extension Message {
         case .heartbeat(let beat):
             body(5 << 8)
             body(beat.term.rawValue)
-            body(UInt64(beat.stream))
+            body(UInt64(beat.attempt))
             id(beat.previous)
             body(beat.leaderCommit.rawValue)
             body(beat.round)
         case .heartbeatReply(let reply):
             body(6 << 8 | (reply.hasMatch ? 1 : 0) | UInt64(reply.faults.rawValue) << 1)
             body(reply.term.rawValue)
-            body(UInt64(reply.stream))
+            body(UInt64(reply.attempt))
             body(reply.round)
             body(reply.accepted.rawValue)
             body(reply.matched.rawValue)
         case .installSnapshot(let request):
             body(12 << 8)
             body(request.term.rawValue)
-            body(UInt64(request.stream))
+            body(UInt64(request.attempt))
             id(request.snapshot.last)
             body(UInt64(request.snapshot.checksum))
             body(request.offset)
@@ -124,7 +124,7 @@ extension Message {
         case .installSnapshotReply(let reply):
             body(13 << 8)
             body(reply.term.rawValue)
-            body(UInt64(reply.stream))
+            body(UInt64(reply.attempt))
             id(reply.snapshot.last)
             switch reply.outcome {
             case .wants(let offset): body(offset)
@@ -134,7 +134,7 @@ extension Message {
         case .logCorrupt(let message):
             body(16 << 8)
             body(message.term.rawValue)
-            body(UInt64(message.stream))
+            body(UInt64(message.attempt))
             id(message.intact)
             body(message.lostSnapshot.rawValue)
         case .timeoutNow(let message):

@@ -62,7 +62,7 @@ struct EarlyMessageTests {
         let transport = EarlyTransport(
             .appendEntries(
                 AppendEntries(
-                    term: before.term.next, stream: 1, sequence: 1,
+                    term: before.term.next, attempt: 1, sequence: 1,
                     previous: LogID(term: before.term, index: before.lastIndex),
                     leaderCommit: before.lastIndex.next, entries: builder.finish())))
         let node = try await start(transport, on: storage)

@@ -82,7 +82,7 @@ struct CatchingUpTests {
                 let last = leader.engine.log.last.index
                 leader.receive(leader.matched(last, by: 4), from: 4)
                 var reply = HeartbeatReply(
-                    term: 2, stream: leader.progress(of: 4).stream, round: 1, hasMatch: true, accepted: last,
+                    term: 2, attempt: leader.progress(of: 4).attempt, round: 1, hasMatch: true, accepted: last,
                     matched: last)
                 reply.fitness.serves = false
                 leader.receive(.heartbeatReply(reply), from: 4)

@@ -76,7 +76,7 @@ struct ElectionTests {
                 leader.receive(
                     .heartbeatReply(
                         HeartbeatReply(
-                            term: 2, stream: beat.stream, round: beat.round, hasMatch: true, accepted: .zero,
+                            term: 2, attempt: beat.attempt, round: beat.round, hasMatch: true, accepted: .zero,
                             matched: .zero)))
             }
         }
@@ -151,9 +151,9 @@ struct ElectionTests {
         let term: Term = 9
         let messages: [Message] = [
             Samples.voteRequest(term), engine.append(term, after: .zero), engine.heartbeat(term),
-            .appendReply(AppendReply(term: term, stream: 7, sequence: 1, outcome: .matched(0))),
+            .appendReply(AppendReply(term: term, attempt: 7, sequence: 1, outcome: .matched(0))),
             .heartbeatReply(
-                HeartbeatReply(term: term, stream: 7, round: 1, hasMatch: false, accepted: 0, matched: 0)),
+                HeartbeatReply(term: term, attempt: 7, round: 1, hasMatch: false, accepted: 0, matched: 0)),
             .voteReply(VoteReply(term: term, askedTerm: 2, round: 0, isPreVote: false, isGranted: false)),
         ]
         let effects = engine.receive(messages[kind])
@@ -202,7 +202,7 @@ struct ElectionTests {
         leader.step(.readRequested(ReadID(rawValue: 1)))
         leader.change(TestEngine.added(4), asks: true)
         let term = leader.engine.term
-        let reply = AppendReply(term: term.next, stream: 0, sequence: 0, outcome: .matched(0))
+        let reply = AppendReply(term: term.next, attempt: 0, sequence: 0, outcome: .matched(0))
         let effects = leader.receive(.appendReply(reply), from: 2)
         #expect(effects.failedReads == [ReadID(rawValue: 1)])
         #expect(effects.outcomes == [.rejected(.notLeader(nil))])

@@ -24,7 +24,7 @@ struct FollowerReadTests {
         let snapshot = Snapshot(
             last: TestEngine.id(9, 2), cluster: TestEngine.cluster, configuration: follower.engine.committed, size: 4)
         follower.receive(
-            .installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
+            .installSnapshot(InstallSnapshot(term: 2, attempt: 1, snapshot: snapshot, offset: 0, bytes: [])))
         #expect(follower.step(Samples.read(1)).readRejections == [.receivingSnapshot])
     }
 
@@ -307,7 +307,7 @@ struct FollowerReadTests {
     func suspectRequester() throws {
         var leader = try LinearizableReadTests.leader()
         let reply = HeartbeatReply(
-            term: 2, stream: leader.progress(of: 2).stream, round: 1, hasMatch: false, accepted: 0, matched: 0)
+            term: 2, attempt: leader.progress(of: 2).attempt, round: 1, hasMatch: false, accepted: 0, matched: 0)
         leader.receive(.heartbeatReply(reply), from: 2)
         let effects = leader.receive(Self.readIndex(), from: 2)
         #expect(effects.readIndices.isEmpty && !effects.heartbeats.isEmpty)

@@ -61,7 +61,7 @@ struct FollowingTests {
         leader.receive(leader.matched(3, by: 2), from: 2)
         #expect(leader.engine.commitIndex == 3)
         let reply = HeartbeatReply(
-            term: 2, stream: leader.progress(of: 2).stream, round: 1, hasMatch: false, accepted: 0, matched: 0)
+            term: 2, attempt: leader.progress(of: 2).attempt, round: 1, hasMatch: false, accepted: 0, matched: 0)
         #expect(leader.receive(.heartbeatReply(reply)).events.contains(.peerSuspect(2, 3)))
         leader.propose([[1]])
         leader.persist()
@@ -156,7 +156,7 @@ struct FollowingTests {
     func lateCompletion() throws {
         var follower = try TestEngine()
         follower.receive(follower.append(2, after: Self.id(1, 1), [2, 2]))
-        follower.receive(follower.append(3, after: Self.id(1, 1), [3, 3], stream: 1))
+        follower.receive(follower.append(3, after: Self.id(1, 1), [3, 3], attempt: 1))
         // The four writes contain term 2, its entries, term 3, and its entries. All but the last finish.
         #expect(follower.writes.count == 4)
         #expect(follower.persist(3).matches.allSatisfy { $0 <= 1 })
@@ -219,7 +219,7 @@ struct FollowingTests {
         var builder = EntryBatchBuilder(firstIndex: 2)
         builder.append(EntryKind(rawValue: 77), term: 2, payload: [])
         let request = AppendEntries(
-            term: 2, stream: 1, sequence: 1, previous: Self.id(1, 1), leaderCommit: 2, entries: builder.finish())
+            term: 2, attempt: 1, sequence: 1, previous: Self.id(1, 1), leaderCommit: 2, entries: builder.finish())
         let effects = follower.receive(.appendEntries(request))
         #expect(effects.fences.first?.contains("kind 77") == true)
         #expect(effects.writes.allSatisfy { $0.entries.isEmpty } && follower.engine.log.last.index == 1)
@@ -246,7 +246,7 @@ struct FollowingTests {
         let foreign = ConfigurationPayload(cluster: ClusterID(high: 6, low: 6), membership: TestEngine.three)
         builder.append(.configuration, term: 2, payload: isForeign ? MembershipCodec.encode(foreign) : [1, 2, 3])
         let request = AppendEntries(
-            term: 2, stream: 1, sequence: 1, previous: Self.id(1, 1), leaderCommit: 2, entries: builder.finish())
+            term: 2, attempt: 1, sequence: 1, previous: Self.id(1, 1), leaderCommit: 2, entries: builder.finish())
         let effects = follower.receive(.appendEntries(request))
         #expect(effects.fences.count == 1)
         #expect(effects.writes.isEmpty && effects.applies.isEmpty && effects.messages.isEmpty)

@@ -135,7 +135,7 @@ struct LeadingTests {
         #expect(leader.progress(of: 2).matchIndex == 4)
     }
 
-    @Test("A reply to another stream, or to a request that was not sent yet, is ignored (P3)")
+    @Test("A reply to another attempt, or to a request that was not sent yet, is ignored (P3)")
     func foreignReplies() throws {
         var leader = try TestEngine(log: [1])
         leader.lead()
@@ -180,7 +180,7 @@ struct LeadingTests {
                 leader.receive(
                     .heartbeatReply(
                         HeartbeatReply(
-                            term: 2, stream: beat.stream, round: beat.round, hasMatch: true, accepted: last,
+                            term: 2, attempt: beat.attempt, round: beat.round, hasMatch: true, accepted: last,
                             matched: last)))
             }
         }
@@ -199,7 +199,7 @@ struct LeadingTests {
                 leader.receive(
                     .heartbeatReply(
                         HeartbeatReply(
-                            term: 2, stream: beat.stream, round: beat.round, hasMatch: true, accepted: matched,
+                            term: 2, attempt: beat.attempt, round: beat.round, hasMatch: true, accepted: matched,
                             matched: matched)),
                     from: peer)
             }
@@ -254,7 +254,7 @@ struct LeadingTests {
                 again += leader.receive(
                     .heartbeatReply(
                         HeartbeatReply(
-                            term: 2, stream: beat.stream, round: beat.round, hasMatch: true, accepted: 2, matched: 2))
+                            term: 2, attempt: beat.attempt, round: beat.round, hasMatch: true, accepted: 2, matched: 2))
                 ).appends(to: 2)
             }
         }
@@ -262,7 +262,7 @@ struct LeadingTests {
         let question = try #require(again.first)
         #expect(question.entries.isEmpty && question.previous == leader.engine.log.last)
         let reply = AppendReply(
-            term: 2, stream: question.stream, sequence: question.sequence,
+            term: 2, attempt: question.attempt, sequence: question.sequence,
             outcome: .conflict(hint: TestEngine.id(2, 2)))
         #expect(leader.receive(.appendReply(reply), from: 2).appends(to: 2).first?.entries.count == 1)
     }
@@ -303,13 +303,14 @@ struct LeadingTests {
         leader.answersReads = false
         leader.lead()
         let effects = leader.receive(leader.conflict(Self.id(1, 1), by: 2), from: 2)
-        guard case .readEntries(let first, let last, let peer, let stream)? = effects.orders.last else {
+        guard case .readEntries(let first, let last, let peer, let attempt)? = effects.orders.last else {
             Issue.record("nothing is read")
             return
         }
         #expect(first == 2 && peer == 2)
         let batch = leader.stored(from: first, through: last)
-        #expect(leader.step(.entriesRead(batch, for: peer, stream: stream &- 1)).isEmpty)
-        #expect(leader.step(.entriesRead(batch, for: peer, stream: stream)).appends(to: 2).map(\.previous.index) == [1])
+        #expect(leader.step(.entriesRead(batch, for: peer, attempt: attempt &- 1)).isEmpty)
+        #expect(
+            leader.step(.entriesRead(batch, for: peer, attempt: attempt)).appends(to: 2).map(\.previous.index) == [1])
     }
 }

@@ -29,7 +29,8 @@ struct LeaseTests {
         return leader.receive(
             .heartbeatReply(
                 HeartbeatReply(
-                    term: leader.engine.term, stream: progress.stream, round: leader.engine.reads.round, hasMatch: true,
+                    term: leader.engine.term, attempt: progress.attempt, round: leader.engine.reads.round,
+                    hasMatch: true,
                     accepted: progress.matchIndex, matched: progress.matchIndex, promise: promise * ms)), from: peer)
     }
 
@@ -40,7 +41,7 @@ struct LeaseTests {
         return leader.receive(
             .appendReply(
                 AppendReply(
-                    term: leader.engine.term, stream: progress.stream, sequence: progress.sequence,
+                    term: leader.engine.term, attempt: progress.attempt, sequence: progress.sequence,
                     outcome: .matched(leader.engine.log.last.index), promise: promise * ms)), from: peer)
     }
 

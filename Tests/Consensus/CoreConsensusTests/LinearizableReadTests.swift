@@ -22,7 +22,7 @@ struct LinearizableReadTests {
     static func confirmation(_ leader: TestEngine, _ round: UInt64, by peer: UInt64 = 2) -> Message {
         .heartbeatReply(
             HeartbeatReply(
-                term: leader.engine.term, stream: leader.progress(of: peer).stream, round: round, hasMatch: true,
+                term: leader.engine.term, attempt: leader.progress(of: peer).attempt, round: round, hasMatch: true,
                 accepted: 2, matched: 2))
     }
 

@@ -16,7 +16,8 @@ struct LogTimeTests {
     private static func heartbeat(_ term: Term, milliseconds: UInt64) -> Message {
         .heartbeat(
             Heartbeat(
-                term: term, stream: 1, previous: .zero, leaderCommit: .zero, round: 1, time: milliseconds * millisecond)
+                term: term, attempt: 1, previous: .zero, leaderCommit: .zero, round: 1, time: milliseconds * millisecond
+            )
         )
     }
 
@@ -210,7 +211,7 @@ struct LogTimeTests {
         arguments: [nil, ForwardingObstacle.halted])
     func wire(obstacle: ForwardingObstacle?) throws {
         let heartbeat = Heartbeat(
-            term: 2, stream: 1, previous: .zero, leaderCommit: .zero, round: 1, obstacle: obstacle, time: 12345)
+            term: 2, attempt: 1, previous: .zero, leaderCommit: .zero, round: 1, obstacle: obstacle, time: 12345)
         let envelope = Envelope(from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeat(heartbeat))
         #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
     }

@@ -34,7 +34,7 @@ struct RegressionTests {
     func lateHeartbeatOfAnEarlierTerm() throws {
         // The follower answers a heartbeat of term 4 in term 5, which the same node leads by then.
         var follower = try TestEngine(2, log: [1, 1], term: 5)
-        let replies = follower.receive(follower.heartbeat(4, at: TestEngine.id(3, 1), stream: 1), from: 1)
+        let replies = follower.receive(follower.heartbeat(4, at: TestEngine.id(3, 1), attempt: 1), from: 1)
         var leader = try TestEngine(1, log: [1, 1], term: 4)
         leader.lead()
         #expect(leader.engine.term == 5)
@@ -48,7 +48,7 @@ struct RegressionTests {
         leader.lead()
         let term = leader.engine.term
         let reply = Message.appendReply(
-            AppendReply(term: Term(term.rawValue + 7), stream: 0, sequence: 0, outcome: .matched(0)))
+            AppendReply(term: Term(term.rawValue + 7), attempt: 0, sequence: 0, outcome: .matched(0)))
         for from in [Member(id: 9, incarnation: 1), Member(id: 2, incarnation: 101)] {
             leader.step(.received(Envelope(from: from, to: leader.engine.member, message: reply)))
             #expect(leader.engine.term == term && leader.engine.role == .leader)
@@ -79,7 +79,7 @@ struct RegressionTests {
         leader.receive(
             .heartbeatReply(
                 HeartbeatReply(
-                    term: leader.engine.term, stream: probe.stream, round: 1, hasMatch: true,
+                    term: leader.engine.term, attempt: probe.attempt, round: 1, hasMatch: true,
                     accepted: probe.nextIndex.previous, matched: 0)), from: 3)
         let after = leader.progress(of: 3)
         #expect(after.mode == .replicate && after.matchIndex == 0)
@@ -98,7 +98,7 @@ struct RegressionTests {
         #expect(slot.isReading, "the cache of a restarted leader is empty: \(effects)")
         var builder = EntryBatchBuilder(firstIndex: slot.nextIndex)
         TestEngine.append(2, to: &builder)
-        let sent = leader.step(.entriesRead(builder.finish(), for: 2, stream: slot.stream)).appends(to: 2)
+        let sent = leader.step(.entriesRead(builder.finish(), for: 2, attempt: slot.attempt)).appends(to: 2)
         #expect(sent.isEmpty)
     }
 
@@ -110,7 +110,7 @@ struct RegressionTests {
         follower.receive(
             .appendEntries(
                 AppendEntries(
-                    term: 3, stream: 1, sequence: 1, previous: TestEngine.id(1, 2), leaderCommit: 0,
+                    term: 3, attempt: 1, sequence: 1, previous: TestEngine.id(1, 2), leaderCommit: 0,
                     entries: builder.finish())), from: 1)
         #expect(!follower.engine.hasFailed && follower.engine.log.last.index == 2)
     }
@@ -118,12 +118,12 @@ struct RegressionTests {
     @Test("A late probe from an earlier term changes nothing (P3)")
     func lateAppendOfAnEarlierTerm() throws {
         var follower = try TestEngine(2, log: [1, 1], term: 5)
-        let replies = follower.receive(follower.append(4, after: TestEngine.id(3, 1), stream: 1), from: 1)
+        let replies = follower.receive(follower.append(4, after: TestEngine.id(3, 1), attempt: 1), from: 1)
         var leader = try TestEngine(1, log: [1, 1], term: 4)
         leader.lead()
         let before = leader.progress(of: 2)
         for reply in replies.contents { leader.receive(reply, from: 2) }
         #expect(leader.progress(of: 2).nextIndex == before.nextIndex)
-        #expect(leader.progress(of: 2).stream == before.stream)
+        #expect(leader.progress(of: 2).attempt == before.attempt)
     }
 }

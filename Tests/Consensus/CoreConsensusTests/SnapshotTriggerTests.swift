@@ -148,7 +148,7 @@ struct SnapshotTriggerTests {
         for (offset, bytes) in [(UInt64(0), []), (0, [1, 2, 3, 4])] as [(UInt64, [UInt8])] {
             node.receive(
                 .installSnapshot(
-                    InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: offset, bytes: bytes)))
+                    InstallSnapshot(term: 2, attempt: 1, snapshot: snapshot, offset: offset, bytes: bytes)))
             node.step(
                 .snapshotReceived(snapshot.id, written: UInt64(bytes.count), isWhole: !bytes.isEmpty))
         }
@@ -159,7 +159,7 @@ struct SnapshotTriggerTests {
         var node = try TestEngine(commit: 1)
         func offer(_ term: Term, from leader: UInt64) -> Effects {
             node.receive(
-                .installSnapshot(InstallSnapshot(term: term, stream: 1, snapshot: Self.sent, offset: 0, bytes: [])),
+                .installSnapshot(InstallSnapshot(term: term, attempt: 1, snapshot: Self.sent, offset: 0, bytes: [])),
                 from: leader)
         }
         func installed(_ effects: Effects) -> [Term] {

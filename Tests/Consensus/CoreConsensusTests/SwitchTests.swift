@@ -40,7 +40,7 @@ struct SwitchTests {
         follower.receive(
             .appendEntries(
                 AppendEntries(
-                    term: 2, stream: 1, sequence: 1, previous: TestEngine.id(1, 1), leaderCommit: 2,
+                    term: 2, attempt: 1, sequence: 1, previous: TestEngine.id(1, 1), leaderCommit: 2,
                     entries: builder.finish())))
         return follower.engine.hasFailed && follower.engine.log.last.index == 1
     }
@@ -53,7 +53,7 @@ struct SwitchTests {
         leader.receive(
             .heartbeatReply(
                 HeartbeatReply(
-                    term: 2, stream: leader.progress(of: 2).stream, round: 1, hasMatch: false, accepted: 0,
+                    term: 2, attempt: leader.progress(of: 2).attempt, round: 1, hasMatch: false, accepted: 0,
                     matched: 0)))
         leader.propose([[1]])
         leader.persist()
@@ -75,7 +75,7 @@ struct SwitchTests {
                 leader.receive(
                     .heartbeatReply(
                         HeartbeatReply(
-                            term: 2, stream: beat.stream, round: beat.round, hasMatch: true, accepted: last,
+                            term: 2, attempt: beat.attempt, round: beat.round, hasMatch: true, accepted: last,
                             matched: last)))
             }
         }

@@ -43,11 +43,11 @@ struct AdvertisedAddressTests {
             }
         }
         if obstacle == .lostEntries {
-            let stream = bench.engine.progress[1].stream
+            let attempt = bench.engine.progress[1].attempt
             bench.receive(
                 .heartbeatReply(
                     HeartbeatReply(
-                        term: bench.engine.term, stream: stream, round: 1, hasMatch: false, accepted: 0, matched: 0)))
+                        term: bench.engine.term, attempt: attempt, round: 1, hasMatch: false, accepted: 0, matched: 0)))
         }
         bench.driver.host.connected(two, clientAddresses: [])
         bench.driver.host.dialled(2, at: nil)
@@ -84,7 +84,7 @@ struct AdvertisedAddressTests {
         bench.driver.mailbox.post(.peer(.configured([1: ["new"]])))
         let end = bench.environment.now() + 1_500_000_000
         while bench.environment.now() < end {
-            bench.receive(.heartbeat(Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1)))
+            bench.receive(.heartbeat(Heartbeat(term: 2, attempt: 1, previous: .zero, leaderCommit: 0, round: 1)))
             bench.settle()
             bench.ring()
         }

@@ -30,7 +30,7 @@ struct DriverSpanTests {
         for term in terms { TestEngine.append(term, to: &builder) }
         return .appendEntries(
             AppendEntries(
-                term: terms.last ?? .zero, stream: 1, sequence: 1, previous: previous, leaderCommit: commit,
+                term: terms.last ?? .zero, attempt: 1, sequence: 1, previous: previous, leaderCommit: commit,
                 entries: builder.finish()))
     }
 

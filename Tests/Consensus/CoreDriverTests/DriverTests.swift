@@ -56,7 +56,7 @@ struct DriverTests {
         let bench = try DriverBench(TestEngine.three)
         bench.propose(1, mayForward: false)
         bench.settle()
-        bench.receive(.heartbeat(Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
+        bench.receive(.heartbeat(Heartbeat(term: 2, attempt: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
         bench.settle()
         bench.propose(1, mayForward: false)
         bench.settle()
@@ -184,7 +184,7 @@ struct DriverTests {
         bench.settle()
         let last = bench.engine.log.last
         bench.receive(
-            .heartbeat(Heartbeat(term: 9, stream: 1, previous: last, leaderCommit: last.index, round: 1)), from: 3)
+            .heartbeat(Heartbeat(term: 9, attempt: 1, previous: last, leaderCommit: last.index, round: 1)), from: 3)
         bench.settle()
         #expect(bench.proposals.values == [1])
     }
@@ -311,7 +311,7 @@ struct DriverTests {
         bench.receive(
             .appendEntries(
                 AppendEntries(
-                    term: 2, stream: 1, sequence: 1, previous: TestEngine.id(1, 1), leaderCommit: 4,
+                    term: 2, attempt: 1, sequence: 1, previous: TestEngine.id(1, 1), leaderCommit: 4,
                     entries: builder.finish())), from: 3)
         bench.environment.driver.run()
         bench.environment.storage.run()
@@ -386,7 +386,7 @@ struct DriverTests {
         bench.read()
         bench.settle()
         #expect(bench.reads.results.count == 1)
-        bench.receive(.heartbeat(Heartbeat(term: 9, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
+        bench.receive(.heartbeat(Heartbeat(term: 9, attempt: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
         bench.settle()
         #expect(bench.reads.errors.map(\.code) == [.notLeader, .notLeader])
     }

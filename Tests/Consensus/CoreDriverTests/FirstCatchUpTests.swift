@@ -19,7 +19,7 @@ struct FirstCatchUpTests {
         bench.receive(
             .appendEntries(
                 AppendEntries(
-                    term: 2, stream: 1, sequence: 1, previous: bench.engine.log.last, leaderCommit: entries.lastIndex,
+                    term: 2, attempt: 1, sequence: 1, previous: bench.engine.log.last, leaderCommit: entries.lastIndex,
                     entries: entries)))
         bench.settle()
     }
@@ -74,11 +74,11 @@ struct FirstCatchUpTests {
         bench.receive(
             .appendEntries(
                 AppendEntries(
-                    term: 2, stream: 1, sequence: 1, previous: TestEngine.id(1, 1), leaderCommit: 0,
+                    term: 2, attempt: 1, sequence: 1, previous: TestEngine.id(1, 1), leaderCommit: 0,
                     entries: builder.finish())))
         bench.settle()
         bench.receive(
-            .heartbeat(Heartbeat(term: 2, stream: 1, previous: TestEngine.id(2, 2), leaderCommit: 2, round: 1)))
+            .heartbeat(Heartbeat(term: 2, attempt: 1, previous: TestEngine.id(2, 2), leaderCommit: 2, round: 1)))
         bench.read(.anyAge)
         bench.settle()
         #expect(bench.reads.values.map(\.commands) == [[7]])

@@ -395,7 +395,7 @@ struct ForwardingTests {
 
     @Test("A heartbeat keeps its obstacle on the wire (W9)", arguments: ForwardingObstacle.allCases)
     func encoded(obstacle: ForwardingObstacle) throws {
-        let heartbeat = Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
+        let heartbeat = Heartbeat(term: 2, attempt: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
         let envelope = Envelope(from: TestEngine.member(2), to: TestEngine.member(1), message: .heartbeat(heartbeat))
         let bytes = MessageCodec.encode(envelope).head
         #expect(try bytes.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
@@ -485,7 +485,7 @@ extension DriverBench {
     fileprivate func acknowledge(through index: LogIndex) {
         let progress = engine.progress[1]
         let reply = AppendReply(
-            term: engine.term, stream: progress.stream, sequence: progress.sequence, outcome: .matched(index))
+            term: engine.term, attempt: progress.attempt, sequence: progress.sequence, outcome: .matched(index))
         receive(.appendReply(reply))
         settle()
     }

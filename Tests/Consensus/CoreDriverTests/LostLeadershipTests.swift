@@ -95,7 +95,7 @@ struct LostLeadershipTests {
             bench.ring()
             let engine = bench.engine
             let reply = HeartbeatReply(
-                term: engine.term, stream: engine.progress[1].stream, round: engine.reads.round, hasMatch: true,
+                term: engine.term, attempt: engine.progress[1].attempt, round: engine.reads.round, hasMatch: true,
                 accepted: .zero, matched: .zero)
             bench.receive(.heartbeatReply(reply))
             bench.settle()
@@ -134,14 +134,15 @@ struct LostLeadershipTests {
         bench.proposeWithinQuota(growth: 600)
         if commitsAsLeader {
             let progress = bench.engine.progress[1]
-            let reply = AppendReply(term: 2, stream: progress.stream, sequence: progress.sequence, outcome: .matched(3))
+            let reply = AppendReply(
+                term: 2, attempt: progress.attempt, sequence: progress.sequence, outcome: .matched(3))
             bench.receive(.appendReply(reply))
             bench.settleWithoutApplying()
         }
         var builder = EntryBatchBuilder(firstIndex: 4)
         builder.append(.noOp, term: 9, payload: [])
         let request = AppendEntries(
-            term: 9, stream: 1, sequence: 1, previous: TestEngine.id(3, 2), leaderCommit: 3, entries: builder.finish())
+            term: 9, attempt: 1, sequence: 1, previous: TestEngine.id(3, 2), leaderCommit: 3, entries: builder.finish())
         bench.receive(.appendEntries(request), from: 3)
         bench.settleWithoutApplying()
         try #require(bench.engine.role == .follower && bench.proposals.results.isEmpty)
@@ -267,7 +268,7 @@ extension DriverBench {
         var builder = EntryBatchBuilder(firstIndex: index.next)
         for term in terms { builder.append(term == 2 ? .command : .noOp, term: term, payload: term == 2 ? [7] : []) }
         let request = AppendEntries(
-            term: term, stream: 1, sequence: 1, previous: LogID(term: previous, index: index), leaderCommit: commit,
+            term: term, attempt: 1, sequence: 1, previous: LogID(term: previous, index: index), leaderCommit: commit,
             entries: builder.finish())
         receive(.appendEntries(request), from: 3)
         settle()

@@ -19,7 +19,7 @@ struct ReadGateTests {
         bench.receive(
             .heartbeatReply(
                 HeartbeatReply(
-                    term: bench.engine.term, stream: progress.stream, round: bench.engine.reads.round, hasMatch: true,
+                    term: bench.engine.term, attempt: progress.attempt, round: bench.engine.reads.round, hasMatch: true,
                     accepted: progress.matchIndex, matched: progress.matchIndex, promise: promise)))
         bench.settle()
     }

@@ -79,7 +79,7 @@ struct SnapshotCarrierTests {
         }
 
         func read(at offset: UInt64, count: Int = 40) -> [String] {
-            carrier.submit(.read(snapshot, offset: offset, count: count, peer: 2, stream: 1))
+            carrier.submit(.read(snapshot, offset: offset, count: count, peer: 2, attempt: 1))
             serialQueue.run()
             return reports.list.withLock { list in
                 defer { list = [] }

@@ -27,7 +27,7 @@ struct StandingTests {
         var builder = EntryBatchBuilder(firstIndex: last.index.next)
         builder.append(.command, term: 2, payload: [1])
         let request = AppendEntries(
-            term: 2, stream: 1, sequence: last.index.rawValue, previous: last, leaderCommit: last.index.next,
+            term: 2, attempt: 1, sequence: last.index.rawValue, previous: last, leaderCommit: last.index.next,
             entries: builder.finish())
         bench.receive(.appendEntries(request))
         bench.environment.driver.run()
@@ -50,7 +50,8 @@ struct StandingTests {
                 sent: StandingReport.Stamp(start: 1, time: environment.now()), echo: echo ?? lastStamp,
                 standing: Standing(of: 2),
                 leading: StandingReport.Leading(term: 2, lastIndex: last, commitIndex: last, assessment: Assessment()))
-            let beat = Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: .zero, round: 1, obstacle: obstacle)
+            let beat = Heartbeat(
+                term: 2, attempt: 1, previous: .zero, leaderCommit: .zero, round: 1, obstacle: obstacle)
             bench.receive(.heartbeat(beat))
             bench.receive(.standing(report))
             for queue in [environment.driver, environment.storage, environment.machine] where queue !== hanging {
@@ -174,7 +175,7 @@ struct StandingTests {
                 let engine = leader.engine
                 try #require(engine.role == .leader)
                 let reply = HeartbeatReply(
-                    term: engine.term, stream: engine.progress[1].stream, round: engine.reads.round, hasMatch: true,
+                    term: engine.term, attempt: engine.progress[1].attempt, round: engine.reads.round, hasMatch: true,
                     accepted: engine.log.last.index, matched: engine.log.last.index, faults: faults)
                 leader.receive(.heartbeatReply(reply))
                 leader.settle()

@@ -112,7 +112,7 @@ struct StatisticsTests {
         #expect(after.elections.leaderChanges == 1)
         bench.receive(
             .heartbeat(
-                Heartbeat(term: bench.engine.term.next, stream: 1, previous: .zero, leaderCommit: 0, round: 1)),
+                Heartbeat(term: bench.engine.term.next, attempt: 1, previous: .zero, leaderCommit: 0, round: 1)),
             from: 3)
         bench.settle()
         after = statistics(bench)
@@ -149,7 +149,7 @@ struct StatisticsTests {
         options.inboxMessages = 2
         let bench = try DriverBench(TestEngine.three, options: options)
         let beat = Message.heartbeat(
-            Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1))
+            Heartbeat(term: 2, attempt: 1, previous: .zero, leaderCommit: 0, round: 1))
         for _ in 0..<5 { bench.receive(beat) }
         bench.settle()
         #expect(statistics(bench).inboxDropped == 3)

@@ -64,7 +64,7 @@ struct WriteLockTests {
         let request = Request(at: bench)
         for _ in 0..<2 {
             let reply = HeartbeatReply(
-                term: bench.engine.term, stream: bench.engine.progress[1].stream, round: bench.engine.reads.round,
+                term: bench.engine.term, attempt: bench.engine.progress[1].attempt, round: bench.engine.reads.round,
                 hasMatch: true, accepted: committed, matched: committed)
             bench.receive(.heartbeatReply(reply))
             bench.settle()
@@ -279,7 +279,7 @@ struct WriteLockTests {
 
     @Test("A heartbeat reply carries the sender's disk space, rounded down (C21)")
     func spaceReport() throws {
-        var reply = HeartbeatReply(term: 1, stream: 1, round: 1, hasMatch: true, accepted: 9, matched: 9)
+        var reply = HeartbeatReply(term: 1, attempt: 1, round: 1, hasMatch: true, accepted: 9, matched: 9)
         reply.request = .snapshot(through: 3)
         reply.space = SpaceReport(bytes: 5000, index: 7)
         let envelope = Envelope(from: TestEngine.member(2), to: TestEngine.member(1), message: .heartbeatReply(reply))
@@ -295,7 +295,7 @@ struct WriteLockTests {
         var space = VoterSpace()
         let progress = leader.progress(of: 3)
         var reply = HeartbeatReply(
-            term: leader.engine.term, stream: progress.stream, round: leader.engine.reads.round, hasMatch: true,
+            term: leader.engine.term, attempt: progress.attempt, round: leader.engine.reads.round, hasMatch: true,
             accepted: progress.matchIndex, matched: progress.matchIndex)
         reply.space = SpaceReport(bytes: 1 << 30, index: .zero)
         reply.fitness.isHung = isHung
@@ -313,7 +313,7 @@ struct WriteLockTests {
         func report(by id: UInt64, measuredAfter index: LogIndex) {
             let progress = leader.progress(of: id)
             var reply = HeartbeatReply(
-                term: leader.engine.term, stream: progress.stream, round: leader.engine.reads.round, hasMatch: true,
+                term: leader.engine.term, attempt: progress.attempt, round: leader.engine.reads.round, hasMatch: true,
                 accepted: progress.matchIndex, matched: progress.matchIndex)
             reply.space = SpaceReport(bytes: available, index: index)
             leader.receive(.heartbeatReply(reply), from: id)

@@ -69,7 +69,7 @@ struct AssertionTests {
         let snapshot = Snapshot(
             last: TestEngine.id(9, 2), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three))
-        node.receive(.installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
+        node.receive(.installSnapshot(InstallSnapshot(term: 2, attempt: 1, snapshot: snapshot, offset: 0, bytes: [])))
         #expect(node.engine.snapshots.receiving == nil)
     }
 
@@ -95,13 +95,13 @@ struct AssertionTests {
         case 6:
             let outcome: AppendReply.Outcome = flag ? .matched(index) : .conflict(hint: position)
             return .appendReply(
-                AppendReply(term: term, stream: engine.progress.last?.stream ?? 1, sequence: 1, outcome: outcome))
+                AppendReply(term: term, attempt: engine.progress.last?.attempt ?? 1, sequence: 1, outcome: outcome))
         default:
             var snapshot = Snapshot(
                 last: LogID(term: other, index: index.next), cluster: TestEngine.cluster,
                 configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three))
             snapshot.size = 1
-            return .installSnapshot(InstallSnapshot(term: term, stream: 1, snapshot: snapshot, offset: 0, bytes: []))
+            return .installSnapshot(InstallSnapshot(term: term, attempt: 1, snapshot: snapshot, offset: 0, bytes: []))
         }
     }
 

@@ -65,7 +65,7 @@ struct DiskFullTests {
         builder.append(.noOp, term: 3, payload: [])
         TestEngine.append(3, to: &builder)
         let request = AppendEntries(
-            term: 3, stream: 1, sequence: 1, previous: TestEngine.id(2, 2), leaderCommit: 0, entries: builder.finish())
+            term: 3, attempt: 1, sequence: 1, previous: TestEngine.id(2, 2), leaderCommit: 0, entries: builder.finish())
         let writes = follower.receive(.appendEntries(request), from: 3).writes.filter { !$0.entries.isEmpty }
         #expect(writes.map(\.truncateAfter) == [1])
         #expect(writes.first?.entries.firstIndex == 2 && writes.first?.entries.lastIndex == 3)
@@ -80,7 +80,7 @@ struct DiskFullTests {
         TestEngine.append(3, to: &builder)
         builder.append(.pulse, term: 3, payload: [])
         let request = AppendEntries(
-            term: 3, stream: 1, sequence: 1, previous: TestEngine.id(2, 2), leaderCommit: 0, entries: builder.finish())
+            term: 3, attempt: 1, sequence: 1, previous: TestEngine.id(2, 2), leaderCommit: 0, entries: builder.finish())
         follower.receive(.appendEntries(request), from: 3)
         #expect(follower.engine.log.last.index == 2)
         #expect(!request.entries.mayUseReserve)

@@ -97,7 +97,7 @@ struct EligibilityTests {
         var leader = try TestEngine.leader(1, membership(fault, isLearner: isLearner), options: options)
         var node = try member(fault, options)
         if var reply = node.receive(node.heartbeat(2), from: 1).heartbeatReplies.first {
-            reply.stream = leader.progress(of: 3).stream
+            reply.attempt = leader.progress(of: 3).attempt
             reply.accepted = .zero
             reply.matched = .zero
             leader.receive(.heartbeatReply(reply), from: 3)
@@ -190,7 +190,7 @@ struct EligibilityTests {
         let last = leader.engine.log.last.index
         leader.receive(leader.matched(last, by: 3), from: 3)
         var reply = HeartbeatReply(
-            term: 2, stream: leader.progress(of: 3).stream, round: 1, hasMatch: true, accepted: last, matched: last)
+            term: 2, attempt: leader.progress(of: 3).attempt, round: 1, hasMatch: true, accepted: last, matched: last)
         for serves in [false, true] {
             #expect(!leader.engine.membership.isVoter(3))
             reply.fitness.serves = serves
@@ -208,7 +208,8 @@ struct EligibilityTests {
         leader.receive(leader.matched(last, by: 3), from: 3)
         for id: UInt64 in [2, 3, 2] {
             var reply = HeartbeatReply(
-                term: 2, stream: leader.progress(of: id).stream, round: 1, hasMatch: true, accepted: last, matched: last
+                term: 2, attempt: leader.progress(of: id).attempt, round: 1, hasMatch: true, accepted: last,
+                matched: last
             )
             reply.fitness.serves = true
             reply.fitness.isLowOnSpace = id == 3 || areVotersLow
@@ -248,7 +249,7 @@ struct EligibilityTests {
         for id: UInt64 in [2, 3] {
             let peer = leader.progress(of: id)
             var reply = HeartbeatReply(
-                term: 2, stream: peer.stream, round: 1, hasMatch: true, accepted: peer.matchIndex,
+                term: 2, attempt: peer.attempt, round: 1, hasMatch: true, accepted: peer.matchIndex,
                 matched: peer.matchIndex, faults: id == 2 ? .stalledDisk : [])
             reply.fitness.isHung = id == 3 || areVotersHung
             leader.receive(.heartbeatReply(reply), from: id)
@@ -271,7 +272,7 @@ struct EligibilityTests {
         #expect(!leader.engine.membership.isVoter(3))
         var other = try Self.member(.halted)
         var reply = try #require(other.receive(other.heartbeat(2), from: 1).heartbeatReplies.first)
-        reply.stream = leader.progress(of: 2).stream
+        reply.attempt = leader.progress(of: 2).attempt
         leader.receive(.heartbeatReply(reply), from: 2)
         leader.beat([])
         #expect(leader.engine.membership.isVoter(3))

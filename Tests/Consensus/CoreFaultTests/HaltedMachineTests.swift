@@ -27,7 +27,8 @@ struct HaltedMachineTests {
         return leader.receive(
             .heartbeatReply(
                 HeartbeatReply(
-                    term: leader.engine.term, stream: progress.stream, round: leader.engine.reads.round, hasMatch: true,
+                    term: leader.engine.term, attempt: progress.attempt, round: leader.engine.reads.round,
+                    hasMatch: true,
                     accepted: progress.matchIndex, matched: progress.matchIndex, faults: isHalted ? .halted : [])),
             from: id)
     }
@@ -151,7 +152,7 @@ struct HaltedMachineTests {
             last: TestEngine.id(9, 2), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three), size: 4)
         follower.receive(
-            .installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
+            .installSnapshot(InstallSnapshot(term: 2, attempt: 1, snapshot: snapshot, offset: 0, bytes: [])))
         follower.persist()
         follower.step(.snapshotReceived(snapshot.id, written: 4, isWhole: true))
         follower.persist()
@@ -178,7 +179,7 @@ struct HaltedMachineTests {
                 last: TestEngine.id(last, 2), cluster: TestEngine.cluster,
                 configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three), size: 4)
             follower.receive(
-                .installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
+                .installSnapshot(InstallSnapshot(term: 2, attempt: 1, snapshot: snapshot, offset: 0, bytes: [])))
             follower.step(.snapshotReceived(snapshot.id, written: 4, isWhole: true))
             follower.persist()
             #expect((follower.engine.snapshots.installing != nil) == (last == 4))
@@ -227,7 +228,7 @@ struct HaltedMachineTests {
 
     @Test("A reply to a heartbeat keeps its request on the wire (C17)", arguments: [true, false])
     func requestOnWire(isCopy: Bool) throws {
-        var reply = HeartbeatReply(term: 2, stream: 1, round: 1, hasMatch: true, accepted: 5, matched: 5)
+        var reply = HeartbeatReply(term: 2, attempt: 1, round: 1, hasMatch: true, accepted: 5, matched: 5)
         reply.request = isCopy ? .snapshot(through: 4) : .endSwitch(3)
         let envelope = Envelope(from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeatReply(reply))
         #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)

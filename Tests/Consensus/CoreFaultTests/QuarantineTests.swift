@@ -65,7 +65,7 @@ struct QuarantineTests {
         let snapshot = Snapshot(
             last: TestEngine.id(4, 1), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: membership), size: 4)
-        node.receive(.installSnapshot(InstallSnapshot(term: 1, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
+        node.receive(.installSnapshot(InstallSnapshot(term: 1, attempt: 1, snapshot: snapshot, offset: 0, bytes: [])))
         node.step(.snapshotReceived(snapshot.id, written: 4, isWhole: true))
         node.persist()
         try #require(node.engine.snapshots.installing?.isRestoring == true)
@@ -90,7 +90,7 @@ struct QuarantineTests {
         leader.engine.peers[2].times.nextProbeAt = .origin
         for matched in [last.previous, last] {
             var reply = HeartbeatReply(
-                term: 2, stream: leader.progress(of: 3).stream, round: 1, hasMatch: true, accepted: matched,
+                term: 2, attempt: leader.progress(of: 3).attempt, round: 1, hasMatch: true, accepted: matched,
                 matched: matched)
             reply.request = .snapshot(through: 1)
             leader.receive(.heartbeatReply(reply), from: 3)

@@ -53,7 +53,7 @@ struct RepairTests {
         _ snapshot: Snapshot, term: Term, from leader: UInt64, in follower: inout TestEngine
     ) -> Effects {
         follower.receive(
-            .installSnapshot(InstallSnapshot(term: term, stream: 1, snapshot: snapshot, offset: 0, bytes: [])),
+            .installSnapshot(InstallSnapshot(term: term, attempt: 1, snapshot: snapshot, offset: 0, bytes: [])),
             from: leader)
         follower.persist()
         return follower.step(.snapshotReceived(snapshot.id, written: 3, isWhole: true))
@@ -199,13 +199,13 @@ struct RepairTests {
         leader.receive(leader.matched(5, by: 2), from: 2)
         #expect(leader.engine.commitIndex == 5)
         let corruption = LogCorrupt(
-            term: 2, stream: leader.progress(of: 2).stream, intact: Self.id(2, 1), lostSnapshot: 0)
+            term: 2, attempt: leader.progress(of: 2).attempt, intact: Self.id(2, 1), lostSnapshot: 0)
         let effects = leader.receive(.logCorrupt(corruption))
         #expect(effects.events.contains(.peerCorrupt(2, 2)))
         #expect(effects.appends(to: 2).map(\.previous) == [Self.id(2, 1)])
         #expect(leader.progress(of: 2).matchIndex == 0 && !leader.progress(of: 2).isSuspect)
         #expect(leader.engine.commitIndex == 5)
-        // A report from an earlier stream is ignored.
+        // A report from an earlier attempt is ignored.
         #expect(leader.receive(.logCorrupt(corruption)).isEmpty)
         leader.receive(leader.matched(5, by: 2), from: 2)
         #expect(leader.progress(of: 2).matchIndex == 5)
@@ -247,7 +247,7 @@ struct RepairTests {
         func offer(_ index: LogIndex) -> Message {
             .installSnapshot(
                 InstallSnapshot(
-                    term: 1, stream: 1, snapshot: Self.snapshot(at: Self.id(index, 1)), offset: 0, bytes: []))
+                    term: 1, attempt: 1, snapshot: Self.snapshot(at: Self.id(index, 1)), offset: 0, bytes: []))
         }
         #expect(follower.receive(offer(4)).lostSnapshots == [5])
         #expect(follower.receive(offer(6)).lostSnapshots.isEmpty)
@@ -299,7 +299,7 @@ struct RepairTests {
         leader.settle([2])
         func lost(_ index: LogIndex) -> Message {
             .logCorrupt(
-                LogCorrupt(term: 2, stream: leader.progress(of: 2).stream, intact: .zero, lostSnapshot: index))
+                LogCorrupt(term: 2, attempt: leader.progress(of: 2).attempt, intact: .zero, lostSnapshot: index))
         }
         func takeSnapshot(_ index: LogIndex) {
             leader.engine.snapshots.newest = Self.snapshot(at: Self.id(index, 1))
@@ -339,12 +339,12 @@ struct RepairTests {
         var leader = try TestEngine(log: [1, 1, 1])
         leader.lead()
         #expect(leader.engine.commitIndex == .zero && leader.engine.log.last.index == 5)
-        let stream = leader.progress(of: 2).stream
-        leader.receive(.logCorrupt(LogCorrupt(term: 2, stream: stream, intact: .zero, lostSnapshot: 4)))
+        let attempt = leader.progress(of: 2).attempt
+        leader.receive(.logCorrupt(LogCorrupt(term: 2, attempt: attempt, intact: .zero, lostSnapshot: 4)))
         #expect(leader.engine.commitIndex == 4)
         leader.step(.applied(through: 4))
         let effects = leader.receive(
-            .logCorrupt(LogCorrupt(term: 2, stream: leader.progress(of: 2).stream, intact: .zero, lostSnapshot: 4)))
+            .logCorrupt(LogCorrupt(term: 2, attempt: leader.progress(of: 2).attempt, intact: .zero, lostSnapshot: 4)))
         let taken: [LogIndex] = effects.orders.compactMap { effect in
             guard case .takeSnapshot(_, let snapshot) = effect else { return nil }
             return snapshot.last.index

@@ -11,7 +11,7 @@ struct RollbackTests {
     private static func suspecting(in membership: Membership = TestEngine.three) throws -> (TestEngine, Effects) {
         var leader = try TestEngine.leader(1, membership)
         let reply = HeartbeatReply(
-            term: 2, stream: leader.progress(of: 2).stream, round: 1, hasMatch: false, accepted: 0, matched: 0)
+            term: 2, attempt: leader.progress(of: 2).attempt, round: 1, hasMatch: false, accepted: 0, matched: 0)
         let effects = leader.receive(.heartbeatReply(reply))
         return (leader, effects)
     }
@@ -48,9 +48,10 @@ struct RollbackTests {
     @Test("A suspect stays one after a new connection, and after a reply from before its loss (L3)")
     func staysSuspect() throws {
         var (leader, _) = try Self.suspecting()
-        let stream = leader.progress(of: 2).stream - 1
+        let attempt = leader.progress(of: 2).attempt - 1
         leader.receive(
-            .heartbeatReply(HeartbeatReply(term: 2, stream: stream, round: 1, hasMatch: true, accepted: 2, matched: 2)))
+            .heartbeatReply(
+                HeartbeatReply(term: 2, attempt: attempt, round: 1, hasMatch: true, accepted: 2, matched: 2)))
         leader.step(.connected(TestEngine.member(2)))
         #expect(leader.progress(of: 2).isSuspect)
     }
@@ -78,7 +79,7 @@ struct RollbackTests {
         let fresh = try #require(leader.peer(2))
         #expect(!fresh.isSuspect)
         #expect(fresh.matchIndex == .zero)
-        #expect(fresh.stream > former.stream)
+        #expect(fresh.attempt > former.attempt)
     }
 
     @Test("A member that was rolled back to before it joined is invited again (M9, M10)")

@@ -162,7 +162,7 @@ extension TestEngine {
     fileprivate mutating func report(from id: UInt64, _ edit: (inout HeartbeatReply) -> Void = { _ in }) {
         let peer = progress(of: id)
         var reply = HeartbeatReply(
-            term: engine.term, stream: peer.stream, round: engine.reads.round, hasMatch: true,
+            term: engine.term, attempt: peer.attempt, round: engine.reads.round, hasMatch: true,
             accepted: peer.matchIndex, matched: peer.matchIndex)
         reply.fitness.usesAutopilot = true
         edit(&reply)

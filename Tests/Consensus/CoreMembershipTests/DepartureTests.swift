@@ -44,10 +44,10 @@ struct DepartureTests {
         #expect(leader.peer(3) == nil && leader.engine.nonMemberPeers.isEmpty)
     }
 
-    @Test("A member that has left and is added again in the same term gets a stream that it has not had (P3)")
+    @Test("A member that has left and is added again in the same term gets an attempt that it has not had (P3)")
     func addedAfterDeparture() throws {
         var leader = try Self.removing()
-        let former = try #require(leader.peer(3)?.stream)
+        let former = try #require(leader.peer(3)?.attempt)
         leader.acknowledge(3)
         leader.beat([2, 3], times: 3)
         try #require(leader.peer(3) == nil)
@@ -55,7 +55,7 @@ struct DepartureTests {
         leader.change(.add(3, addresses: ["memory:3"], as: .learner))
         leader.settle([2])
         leader.beat([2])
-        #expect(try #require(leader.peer(3)?.stream) > former)
+        #expect(try #require(leader.peer(3)?.attempt) > former)
     }
 
     @Test("Messages to a removed member that were lost are sent again (M6, P4)")
@@ -77,7 +77,7 @@ struct DepartureTests {
         let question = try #require(appends.last)
         let hint = try LogID(term: #require(leader.engine.log.terms.term(at: held)), index: held)
         let reply = AppendReply(
-            term: question.term, stream: question.stream, sequence: question.sequence, outcome: .conflict(hint: hint))
+            term: question.term, attempt: question.attempt, sequence: question.sequence, outcome: .conflict(hint: hint))
         #expect(leader.receive(.appendReply(reply), from: 3).appends(to: 3).contains { $0.previous.index == held })
     }
 

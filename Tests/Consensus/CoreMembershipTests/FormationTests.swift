@@ -87,7 +87,7 @@ struct FormationTests {
         effects = second.receive(
             .appendEntries(
                 AppendEntries(
-                    term: 1, stream: 1, sequence: 1, previous: .zero, leaderCommit: 0, entries: entry)), from: 1)
+                    term: 1, attempt: 1, sequence: 1, previous: .zero, leaderCommit: 0, entries: entry)), from: 1)
         #expect(effects.outcomes == [.formed(TestEngine.cluster)])
     }
 
@@ -206,7 +206,7 @@ struct FormationTests {
         let effects = second.receive(
             .appendEntries(
                 AppendEntries(
-                    term: 1, stream: 1, sequence: 1, previous: .zero, leaderCommit: 0, entries: TestEngine.log([]))),
+                    term: 1, attempt: 1, sequence: 1, previous: .zero, leaderCommit: 0, entries: TestEngine.log([]))),
             from: 1)
         #expect(effects.outcomes == [.formed(TestEngine.cluster)])
     }

@@ -126,7 +126,7 @@ struct MembershipChangeTests {
         #expect(effects.timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last)])
         leader.receive(
             .heartbeatReply(
-                HeartbeatReply(term: 3, stream: 0, round: 9, hasMatch: false, accepted: 0, matched: 0)), from: 3)
+                HeartbeatReply(term: 3, attempt: 0, round: 9, hasMatch: false, accepted: 0, matched: 0)), from: 3)
         #expect(leader.engine.role == .follower && leader.engine.leaderTransfer == nil && !leader.engine.mayCampaign)
     }
 
@@ -175,7 +175,7 @@ struct MembershipChangeTests {
     func requestedTargetHalts() throws {
         var leader = try demotedDuringTransfer()
         let reply = HeartbeatReply(
-            term: 2, stream: leader.progress(of: 3).stream, round: leader.engine.reads.round, hasMatch: true,
+            term: 2, attempt: leader.progress(of: 3).attempt, round: leader.engine.reads.round, hasMatch: true,
             accepted: 0, matched: 0, faults: .halted)
         leader.receive(.heartbeatReply(reply), from: 3)
         leader.acknowledge(2)
@@ -195,7 +195,7 @@ struct MembershipChangeTests {
         try #require(leader.engine.leaderTransfer?.blocksProposals == true)
         let last = leader.engine.log.last.index
         var reply = HeartbeatReply(
-            term: 2, stream: leader.progress(of: 2).stream, round: leader.engine.reads.round, hasMatch: true,
+            term: 2, attempt: leader.progress(of: 2).attempt, round: leader.engine.reads.round, hasMatch: true,
             accepted: last, matched: last)
         reply.fitness.isStopping = true
         leader.receive(.heartbeatReply(reply), from: 2)

@@ -57,7 +57,7 @@ struct ReturningTests {
         #expect(leader.engine.membership.kind(of: 3) == .learner)
         let last = leader.engine.log.last.index
         let reply = HeartbeatReply(
-            term: leader.engine.term, stream: leader.progress(of: 3).stream, round: 1, hasMatch: true, accepted: last,
+            term: leader.engine.term, attempt: leader.progress(of: 3).attempt, round: 1, hasMatch: true, accepted: last,
             matched: last)
         leader.step(.received(Envelope(from: Self.later, to: leader.engine.member, message: .heartbeatReply(reply))))
         #expect(leader.engine.membership.isVoter(Self.later))

@@ -527,7 +527,7 @@ extension TestEngine {
             for (id, fitness) in zip([2, 3] as [UInt64], reports) {
                 let peer = progress(of: id)
                 var reply = HeartbeatReply(
-                    term: engine.term, stream: peer.stream, round: engine.reads.round, hasMatch: true,
+                    term: engine.term, attempt: peer.attempt, round: engine.reads.round, hasMatch: true,
                     accepted: peer.matchIndex, matched: peer.matchIndex, fitness: fitness)
                 if id == 3 { change(&reply) }
                 receive(.heartbeatReply(reply), from: id)

@@ -164,7 +164,7 @@ struct TransferTests {
         leader.transfer(to: isSent ? 2 : 3)
         var effects = leader.receive(
             .heartbeatReply(
-                HeartbeatReply(term: 5, stream: 0, round: 9, hasMatch: false, accepted: 0, matched: 0)), from: 3)
+                HeartbeatReply(term: 5, attempt: 0, round: 9, hasMatch: false, accepted: 0, matched: 0)), from: 3)
         #expect(leader.engine.role == .follower && effects.outcomes.isEmpty == isSent)
         for _ in 0..<10 { effects += leader.deadline() }
         #expect(effects.outcomes.count == 1 && leader.engine.leaderTransfer == nil)

@@ -67,7 +67,7 @@ struct MemberTests {
         func send(round: UInt64, to other: Node) async throws { try await send(round: round, to: other.member) }
 
         func send(round: UInt64, to other: Member) async throws {
-            let heartbeat = Heartbeat(term: 3, stream: 1, previous: .zero, leaderCommit: .zero, round: round)
+            let heartbeat = Heartbeat(term: 3, attempt: 1, previous: .zero, leaderCommit: .zero, round: round)
             let envelope = Envelope(from: member, to: other, message: .heartbeat(heartbeat))
             try await environment.eventLoop.submit { [transport] in
                 transport.send(envelope)

@@ -34,7 +34,7 @@ struct ConfusedSenderTests {
         }
         guard try peer.readFrame()?.kind == .hello else { return }
         func heartbeat(_ term: Term) -> Message {
-            .heartbeat(Heartbeat(term: term, stream: 1, previous: .zero, leaderCommit: .zero, round: 1))
+            .heartbeat(Heartbeat(term: term, attempt: 1, previous: .zero, leaderCommit: .zero, round: 1))
         }
         let messages = [
             heartbeat(node.term), heartbeat(Term(maximumWireValue - 1)),

@@ -44,31 +44,31 @@ struct GoldenTests {
             testDescription: "append-reply-matched",
             message: .appendReply(
                 AppendReply(
-                    term: 11, stream: 16, sequence: 17, outcome: .matched(16), promise: 150_000_000))),
+                    term: 11, attempt: 16, sequence: 17, outcome: .matched(16), promise: 150_000_000))),
         Sample(
             testDescription: "append-reply-conflict",
             message: .appendReply(
-                AppendReply(term: 11, stream: 16, sequence: 17, outcome: .conflict(hint: LogID(term: 9, index: 10))))),
+                AppendReply(term: 11, attempt: 16, sequence: 17, outcome: .conflict(hint: LogID(term: 9, index: 10))))),
         Sample(
             testDescription: "append-reply-disk-full",
             message: .appendReply(
                 AppendReply(
-                    term: 11, stream: 16, sequence: 17, outcome: .matched(16), promise: 150_000_000,
+                    term: 11, attempt: 16, sequence: 17, outcome: .matched(16), promise: 150_000_000,
                     isDiskFull: true))),
         Sample(
             testDescription: "heartbeat",
             message: .heartbeat(
-                Heartbeat(term: 11, stream: 16, previous: LogID(term: 13, index: 14), leaderCommit: 10, round: 19))),
+                Heartbeat(term: 11, attempt: 16, previous: LogID(term: 13, index: 14), leaderCommit: 10, round: 19))),
         Sample(
             testDescription: "heartbeat-reply",
             message: .heartbeatReply(
                 HeartbeatReply(
-                    term: 11, stream: 16, round: 19, hasMatch: true, accepted: 14, matched: 13, promise: 150_000_000))),
+                    term: 11, attempt: 16, round: 19, hasMatch: true, accepted: 14, matched: 13, promise: 150_000_000))),
         Sample(
             testDescription: "heartbeat-reply-disk-full",
             message: .heartbeatReply(
                 HeartbeatReply(
-                    term: 11, stream: 16, round: 19, hasMatch: true, accepted: 14, matched: 13, promise: 150_000_000,
+                    term: 11, attempt: 16, round: 19, hasMatch: true, accepted: 14, matched: 13, promise: 150_000_000,
                     faults: .fullDisk))),
         Sample(
             testDescription: "read-index",
@@ -102,7 +102,8 @@ struct GoldenTests {
 
     static func appendEntries(_ entries: EntryBatch) -> AppendEntries {
         AppendEntries(
-            term: 11, stream: 16, sequence: 17, previous: LogID(term: 13, index: 14), leaderCommit: 18, entries: entries
+            term: 11, attempt: 16, sequence: 17, previous: LogID(term: 13, index: 14), leaderCommit: 18,
+            entries: entries
         )
     }
 
@@ -163,7 +164,7 @@ struct GoldenTests {
             last: position, cluster: ClusterID(high: 1, low: 2),
             configuration: LoggedMembership(id: position, membership: membership), size: 1 << 20)
         let message = InstallSnapshot(
-            term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [UInt8](repeating: 1, count: 100_000))
+            term: 2, attempt: 1, snapshot: snapshot, offset: 0, bytes: [UInt8](repeating: 1, count: 100_000))
         let envelope = Envelope(from: Self.from, to: Self.to, message: .installSnapshot(message))
         var buffer = ByteBuffer()
         FrameEncoder.append(envelope, to: &buffer)

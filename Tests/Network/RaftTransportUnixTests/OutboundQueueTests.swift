@@ -18,7 +18,7 @@ struct OutboundQueueTests {
             from: Member(id: 1, incarnation: 1), to: Member(id: 2, incarnation: 1),
             message: .appendEntries(
                 AppendEntries(
-                    term: 1, stream: 1, sequence: 1, previous: LogID(term: 1, index: entries.firstIndex.previous),
+                    term: 1, attempt: 1, sequence: 1, previous: LogID(term: 1, index: entries.firstIndex.previous),
                     leaderCommit: .zero, entries: entries)))
     }
 

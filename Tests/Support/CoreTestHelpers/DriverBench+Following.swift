@@ -4,7 +4,8 @@ import RaftMembership
 extension DriverBench {
     /// Hears from the leader of `term`.
     func hear(_ leader: UInt64 = 2, term: Term = 2, obstacle: ForwardingObstacle? = nil) {
-        let heartbeat = Heartbeat(term: term, stream: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
+        let heartbeat = Heartbeat(
+            term: term, attempt: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
         receive(.heartbeat(heartbeat), from: leader)
         settle()
     }
@@ -19,7 +20,7 @@ extension DriverBench {
         receive(
             .appendEntries(
                 AppendEntries(
-                    term: term, stream: 1, sequence: 1, previous: engine.log.last,
+                    term: term, attempt: 1, sequence: 1, previous: engine.log.last,
                     leaderCommit: commit ?? entries.lastIndex, entries: entries)),
             from: leader)
         settle()

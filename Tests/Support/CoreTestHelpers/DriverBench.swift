@@ -107,7 +107,7 @@ final class DriverBench {
         receive(
             .appendReply(
                 AppendReply(
-                    term: engine.term, stream: progress.stream, sequence: progress.sequence,
+                    term: engine.term, attempt: progress.attempt, sequence: progress.sequence,
                     outcome: .matched(engine.log.last.index))))
         settle()
     }
@@ -116,7 +116,8 @@ final class DriverBench {
     func answerHeartbeat(by peer: UInt64 = 2) {
         let last = engine.log.last.index
         let reply = HeartbeatReply(
-            term: engine.term, stream: engine.progress[Int(peer) - 1].stream, round: engine.reads.round, hasMatch: true,
+            term: engine.term, attempt: engine.progress[Int(peer) - 1].attempt, round: engine.reads.round,
+            hasMatch: true,
             accepted: last, matched: last)
         receive(.heartbeatReply(reply), from: peer)
         settle()

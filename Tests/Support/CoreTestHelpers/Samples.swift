@@ -23,16 +23,16 @@ enum Samples {
         .voteReply(VoteReply(term: 3, askedTerm: 4, round: 5, isPreVote: false, isGranted: true)),
         .appendEntries(
             AppendEntries(
-                term: 3, stream: 6, sequence: 7, previous: LogID(term: 2, index: 4), leaderCommit: 1,
+                term: 3, attempt: 6, sequence: 7, previous: LogID(term: 2, index: 4), leaderCommit: 1,
                 entries: entries)),
         .appendEntries(
             AppendEntries(
-                term: 3, stream: 6, sequence: 7, previous: LogID(term: 2, index: 4), leaderCommit: 1, entries: .empty)),
-        .appendReply(AppendReply(term: 3, stream: 6, sequence: 7, outcome: .matched(8), promise: 0x33)),
-        .appendReply(AppendReply(term: 3, stream: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)))),
-        .heartbeat(Heartbeat(term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)),
+                term: 3, attempt: 6, sequence: 7, previous: LogID(term: 2, index: 4), leaderCommit: 1, entries: .empty)),
+        .appendReply(AppendReply(term: 3, attempt: 6, sequence: 7, outcome: .matched(8), promise: 0x33)),
+        .appendReply(AppendReply(term: 3, attempt: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)))),
+        .heartbeat(Heartbeat(term: 3, attempt: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)),
         .heartbeatReply(
-            HeartbeatReply(term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44)),
+            HeartbeatReply(term: 3, attempt: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44)),
         .formationQuery(FormationQuery(nonce: 0x1122)),
         .formationAnswer(FormationAnswer(nonce: 0x1122, cluster: nil)),
         .formationAnswer(FormationAnswer(nonce: 0x1122, cluster: cluster, versions: Versions(machine: 9, features: 6))),
@@ -44,15 +44,15 @@ enum Samples {
         .readIndexReply(ReadIndexReply(term: 3, start: 2, number: 7, asked: Instant(nanoseconds: 0x55), index: nil)),
         .appendReply(
             AppendReply(
-                term: 3, stream: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)), isDiskFull: true)),
+                term: 3, attempt: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)), isDiskFull: true)),
         .heartbeatReply(
             HeartbeatReply(
-                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44,
+                term: 3, attempt: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44,
                 faults: .fullDisk)),
         .outdatedIncarnation(OutdatedIncarnation(highest: 0x0000_0003_0000_0066, answers: 7, acknowledged: 9)),
         .heartbeatReply(
             HeartbeatReply(
-                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, faults: .halted,
+                term: 3, attempt: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, faults: .halted,
                 fitness: Fitness(writeMicroseconds: 0x0102, priority: 7, isStopping: true, isDelayed: true))),
         .forwardedCommands(forwarded),
         .report([0xAA, 0xBB]),
@@ -61,7 +61,7 @@ enum Samples {
         .advertisement(Advertisement(node: 1, directory: 5, addresses: ["a", "bc"])),
         .heartbeat(
             Heartbeat(
-                term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9,
+                term: 3, attempt: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9,
                 obstacle: .diskFull)),
         .commandsRejected(CommandsRejected(term: 3, start: 2, after: 8, through: 9, code: .overloaded, reason: "ab")),
         .standing(standing),
@@ -103,7 +103,7 @@ enum Samples {
         from: from, to: to,
         message: .heartbeat(
             Heartbeat(
-                term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)),
+                term: 3, attempt: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)),
         trace: TraceContext(traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"))
 
     static let hardState = HardState(

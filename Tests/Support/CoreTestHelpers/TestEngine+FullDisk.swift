@@ -30,7 +30,7 @@ extension TestEngine {
         return receive(
             .heartbeatReply(
                 HeartbeatReply(
-                    term: engine.term, stream: progress.stream, round: engine.reads.round, hasMatch: true,
+                    term: engine.term, attempt: progress.attempt, round: engine.reads.round, hasMatch: true,
                     accepted: progress.matchIndex, matched: progress.matchIndex, faults: isDiskFull ? .fullDisk : [])),
             from: id)
     }
@@ -55,7 +55,7 @@ extension TestEngine {
         return receive(
             .appendReply(
                 AppendReply(
-                    term: engine.term, stream: progress.stream, sequence: progress.sequence, outcome: .matched(index),
+                    term: engine.term, attempt: progress.attempt, sequence: progress.sequence, outcome: .matched(index),
                     isDiskFull: true)), from: id)
     }
 }

@@ -47,7 +47,7 @@ extension TestEngine {
         return receive(
             .appendReply(
                 AppendReply(
-                    term: engine.term, stream: peer.stream, sequence: peer.sequence,
+                    term: engine.term, attempt: peer.attempt, sequence: peer.sequence,
                     outcome: .matched(engine.log.last.index))), from: id)
     }
 
@@ -70,7 +70,7 @@ extension TestEngine {
         return receive(
             .heartbeatReply(
                 HeartbeatReply(
-                    term: engine.term, stream: peer.stream, round: engine.reads.round, hasMatch: true,
+                    term: engine.term, attempt: peer.attempt, round: engine.reads.round, hasMatch: true,
                     accepted: accepted ?? peer.matchIndex, matched: peer.matchIndex)), from: id)
     }
 
@@ -95,7 +95,7 @@ extension TestEngine {
         for membership in configurations { Self.append(membership, term: written ?? term, to: &builder) }
         return .appendEntries(
             AppendEntries(
-                term: term, stream: 1, sequence: sequence, previous: previous, leaderCommit: commit,
+                term: term, attempt: 1, sequence: sequence, previous: previous, leaderCommit: commit,
                 entries: builder.finish()))
     }
 }

@@ -141,8 +141,8 @@ struct TestEngine {
         var effects = engine.drainEffects()
         for (batch, id) in zip(effects.writes, effects.writeIDs) { writes.append((batch, id)) }
         for order in effects.orders {
-            guard case .readEntries(let first, let last, let peer, let stream) = order, answersReads else { continue }
-            effects += step(.entriesRead(stored(from: first, through: last), for: peer, stream: stream))
+            guard case .readEntries(let first, let last, let peer, let attempt) = order, answersReads else { continue }
+            effects += step(.entriesRead(stored(from: first, through: last), for: peer, attempt: attempt))
         }
         return effects
     }
@@ -231,14 +231,14 @@ struct TestEngine {
 
     /// Returns an append request of the leader of `term`.
     func append(
-        _ term: Term, after previous: LogID, _ terms: [Term] = [], commit: LogIndex = .zero, stream: UInt32 = 1,
+        _ term: Term, after previous: LogID, _ terms: [Term] = [], commit: LogIndex = .zero, attempt: UInt32 = 1,
         sequence: UInt64 = 1
     ) -> Message {
         var builder = EntryBatchBuilder(firstIndex: previous.index.next)
         for entry in terms { Self.append(entry, to: &builder) }
         return .appendEntries(
             AppendEntries(
-                term: term, stream: stream, sequence: sequence, previous: previous, leaderCommit: commit,
+                term: term, attempt: attempt, sequence: sequence, previous: previous, leaderCommit: commit,
                 entries: builder.finish()))
     }
 
@@ -250,17 +250,17 @@ struct TestEngine {
     }
 
     func heartbeat(
-        _ term: Term, at previous: LogID = .zero, commit: LogIndex = .zero, stream: UInt32 = 1, round: UInt64 = 1
+        _ term: Term, at previous: LogID = .zero, commit: LogIndex = .zero, attempt: UInt32 = 1, round: UInt64 = 1
     ) -> Message {
-        .heartbeat(Heartbeat(term: term, stream: stream, previous: previous, leaderCommit: commit, round: round))
+        .heartbeat(Heartbeat(term: term, attempt: attempt, previous: previous, leaderCommit: commit, round: round))
     }
 
-    /// Returns an acknowledgement of `peer` for the current stream.
+    /// Returns an acknowledgement of `peer` for the current attempt.
     func matched(_ index: LogIndex, by peer: UInt64, sequence: UInt64? = nil) -> Message {
         let progress = progress(of: peer)
         return .appendReply(
             AppendReply(
-                term: engine.term, stream: progress.stream, sequence: sequence ?? progress.sequence,
+                term: engine.term, attempt: progress.attempt, sequence: sequence ?? progress.sequence,
                 outcome: .matched(index)))
     }
 
@@ -268,7 +268,7 @@ struct TestEngine {
         let progress = progress(of: peer)
         return .appendReply(
             AppendReply(
-                term: engine.term, stream: progress.stream, sequence: progress.sequence,
+                term: engine.term, attempt: progress.attempt, sequence: progress.sequence,
                 outcome: .conflict(hint: hint)))
     }
 

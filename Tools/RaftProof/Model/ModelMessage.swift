@@ -42,7 +42,7 @@ struct ModelMessage: Sendable {
 
     /// Returns whether the message can no longer have any effect at its receiver, in any later state of that node.
     /// This is possible for replies only. Terms never fall below the durable one, a node campaigns once in a term, a
-    /// leadership that ended does not return in the same term, and stream numbers only rise. Mutations that break one
+    /// leadership that ended does not return in the same term, and attempt numbers only rise. Mutations that break one
     /// of these facts must not remove such messages.
     func isDead(to server: ModelServer) -> Bool {
         let durable = server.hard.term
@@ -52,27 +52,27 @@ struct ModelMessage: Sendable {
             if reply.isPreVote || reply.askedTerm < durable { return reply.askedTerm <= durable }
             return reply.askedTerm == durable && server.engine.role != .candidate
         case .appendReply(let reply):
-            return isDead(term: reply.term, stream: reply.stream, to: server)
+            return isDead(term: reply.term, attempt: reply.attempt, to: server)
         case .heartbeatReply(let reply):
-            return isDead(term: reply.term, stream: reply.stream, to: server)
+            return isDead(term: reply.term, attempt: reply.attempt, to: server)
         case .installSnapshotReply(let reply):
-            return isDead(term: reply.term, stream: reply.stream, to: server)
+            return isDead(term: reply.term, attempt: reply.attempt, to: server)
         default:
             return false
         }
     }
 
-    private func isDead(term: Term, stream: UInt32, to server: ModelServer) -> Bool {
+    private func isDead(term: Term, attempt: UInt32, to server: ModelServer) -> Bool {
         if term != server.hard.term { return term < server.hard.term }
         let engine = server.engine
         guard engine.role == .leader, engine.term == term else { return true }
         guard let progress = engine.progress.first(where: { $0.member == ModelRoot.member(from) }) else { return false }
-        return progress.stream != stream
+        return progress.attempt != attempt
     }
 
     #if TestBuild
     static let rulesThatReviveMessages: [Mutation] = [
-        .countLateVotes, .acceptEarlierStream, .ignoreTermInReplies, .countVoteTwice, .raiseTermWithoutPersist,
+        .countLateVotes, .acceptEarlierAttempt, .ignoreTermInReplies, .countVoteTwice, .raiseTermWithoutPersist,
         .requestVotesBeforePersist,
     ]
     #endif

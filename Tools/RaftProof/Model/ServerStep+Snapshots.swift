@@ -39,9 +39,9 @@ extension ServerStep {
     mutating func carryOut(_ order: Effect, answers: inout [Input], _ logs: LogTree) {
         switch order {
         case .takeSnapshot(let order, let snapshot): takeSnapshot(snapshot, order: order, logs)
-        case .readSnapshot(_, let offset, let count, let peer, let stream):
+        case .readSnapshot(_, let offset, let count, let peer, let attempt):
             let bytes = [UInt8](repeating: 0, count: count)
-            answers.append(.snapshotRead(bytes, offset: offset, for: peer, stream: stream))
+            answers.append(.snapshotRead(bytes, offset: offset, for: peer, attempt: attempt))
         case .receiveSnapshot(let snapshot, _, let bytes):
             if let answer = receive(snapshot, isOffer: bytes.isEmpty) { answers.append(answer) }
         case .dropReceived: errands.receiving = nil

@@ -177,10 +177,10 @@ struct ServerStep {
         for (batch, id) in zip(effects.writes, effects.writeIDs) { submit(batch, as: id, &logs) }
         for order in effects.orders {
             switch order {
-            case .readEntries(let first, let last, let peer, let stream):
+            case .readEntries(let first, let last, let peer, let attempt):
                 if first <= newestBase?.purged ?? .zero { fail("L4", "entry \(first) is read after it was compacted") }
                 let batch = logs.entries(of: disk, from: first, through: last)
-                answers.append(.entriesRead(batch, for: peer, stream: stream))
+                answers.append(.entriesRead(batch, for: peer, attempt: attempt))
             case .apply(let index): apply(index, logs)
             case .readReady(let id, _): endRead(id, isAnswered: true)
             case .readFailed(let id, _): endRead(id, isAnswered: false)

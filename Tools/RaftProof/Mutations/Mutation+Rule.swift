@@ -52,7 +52,7 @@ extension Mutation {
             .repairHeldState, .replaceUndecidedState:
             "H4"
         case .assumeMatch, .hintMovesMatch: "P1"
-        case .acceptEarlierStream: "P3"
+        case .acceptEarlierAttempt: "P3"
         case .leakInflight, .leakHeldBytes: "P4"
         case .probeWithoutBackoff: "P5"
         case .ignoreUncommittedCap: "P8"

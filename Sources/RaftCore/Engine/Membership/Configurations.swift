@@ -180,9 +180,9 @@ extension RaftEngine {
             let former = known.first { $0.member == record.member }
             guard var peer = former, peer.departure == nil else {
                 // `matchIndex` starts at 0, whatever the peer has (rule P1). The peer has a full timeout to answer.
-                // That also holds for a member that is added again, whose streams must keep rising (rule P3).
-                let stream = former.map { $0.stream &+ 1 } ?? leadership.highestDepartedStream
-                var peer = Progress(member: record.member, nextIndex: log.last.index.next, stream: stream)
+                // That also holds for a member that is added again, whose attempts must keep rising (rule P3).
+                let attempt = former.map { $0.attempt &+ 1 } ?? leadership.highestDepartedAttempt
+                var peer = Progress(member: record.member, nextIndex: log.last.index.next, attempt: attempt)
                 peer.times.lastHeard = now
                 aligned.append(peer)
                 leadership.transfers.removeAll { $0.member == record.member }

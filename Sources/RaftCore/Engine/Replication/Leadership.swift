@@ -10,8 +10,8 @@ package struct Leadership: Hashable, Sendable {
     /// The progress of each peer, by its slot in the effective configuration. Removed members that must still learn of
     /// their removal follow after the members.
     package internal(set) var progress: [Progress] = []
-    /// The highest stream of a removed member that is no longer in `progress`. Its replies may still arrive (rule P3).
-    var highestDepartedStream: UInt32 = 0
+    /// The highest attempt number of any member that has left `progress`. Its replies may still arrive (rule P3).
+    var highestDepartedAttempt: UInt32 = 0
     /// The snapshot transfers, at most one for each peer.
     package internal(set) var transfers: [SnapshotTransfer] = []
     /// The peers whose last transfer was aborted, and that have not caught up since.
@@ -98,9 +98,9 @@ package struct Progress: Hashable, Sendable {
     /// The index of the next entry to send. Always above `matchIndex` (rule P2).
     package var nextIndex: LogIndex
     package var mode = Mode.probe
-    /// The number of the current replication stream, from 1. Answers to an earlier stream are ignored (rule P3).
-    package private(set) var stream: UInt32
-    /// The number of the last request in the stream.
+    /// The number of the current replication attempt, from 1. Answers to an earlier attempt are ignored (rule P3).
+    package private(set) var attempt: UInt32
+    /// The number of the last request in the attempt.
     package private(set) var sequence: UInt64 = 0
     /// Whether a probe is waiting for its answer.
     var isProbing = false
@@ -142,8 +142,8 @@ package struct Progress: Hashable, Sendable {
     /// The time, by the leader's clock, until which this peer votes for no other node.
     var promiseEnd: Instant { isSuspect ? .origin : times.promiseEnd }
 
-    init(member: Member, nextIndex: LogIndex, stream: UInt32 = 0) {
-        self.stream = stream
+    init(member: Member, nextIndex: LogIndex, attempt: UInt32 = 0) {
+        self.attempt = attempt
         self.member = member
         self.nextIndex = nextIndex
     }
@@ -164,7 +164,7 @@ package struct Progress: Hashable, Sendable {
     /// Returns whether the peer has committed entries that it does not know to be committed.
     func lacks(commit: LogIndex) -> Bool { sentCommit < min(commit, matchIndex) }
 
-    /// Records the next request of the stream, which carries `entries`.
+    /// Records the next request of the attempt, which carries `entries`.
     mutating func add(request entries: EntryBatch, commit: LogIndex, at now: Instant) {
         sequence += 1
         times.request.send(sequence, at: now)
@@ -176,9 +176,9 @@ package struct Progress: Hashable, Sendable {
         assert(matchIndex < nextIndex, "nothing is sent that the peer has acknowledged (P2)")
     }
 
-    /// Starts a new stream, so that answers to earlier requests are ignored (rule P3).
-    mutating func beginStream() {
-        stream = stream == .max ? 1 : stream + 1
+    /// Starts a new attempt, so that answers to earlier requests are ignored (rule P3).
+    mutating func beginAttempt() {
+        attempt = attempt == .max ? 1 : attempt + 1
         sequence = 0
         times.request = Times.Followed()
         mode = .probe

@@ -6,7 +6,7 @@ extension RaftEngine {
     // MARK: Answers
 
     mutating func receive(_ reply: AppendReply, from sender: Member) {
-        guard let slot = slotOfReply(term: reply.term, stream: reply.stream, from: sender),
+        guard let slot = slotOfReply(term: reply.term, attempt: reply.attempt, from: sender),
             reply.sequence <= peers[slot].sequence
         else { return }
         switch reply.outcome {
@@ -29,10 +29,10 @@ extension RaftEngine {
         }
     }
 
-    /// Returns the slot of the sender if the reply is valid for the current stream. Steps down first if the reply shows
-    /// a higher term, whatever else it says (rule V9).
+    /// Returns the slot of the sender if the reply is valid for the current attempt. Steps down first if the reply
+    /// shows a higher term, whatever else it says (rule V9).
     mutating func slotOfReply(
-        term replyTerm: Term, stream: UInt32, from sender: Member
+        term replyTerm: Term, attempt: UInt32, from sender: Member
     ) -> Int? {
         if replyTerm > term {
             adoptTerm(replyTerm, from: sender)
@@ -44,7 +44,7 @@ extension RaftEngine {
         // A peer counts as silent only after the shortest backoff, so this costs at most two probes in that time
         // (rule P5).
         peers[slot].times.hear(at: now, afterSilence: options.electionTimeout.lowerBound)
-        return stream == peers[slot].stream ? slot : nil
+        return attempt == peers[slot].attempt ? slot : nil
     }
 
     mutating func acknowledge(_ slot: Int, through index: LogIndex) {

@@ -4,7 +4,7 @@ import RaftMembership
 struct Following: Hashable, Sendable {
     /// A reply to the leader that is deferred until a write is durable.
     struct Reply: Hashable, Sendable {
-        var stream: UInt32
+        var attempt: UInt32
         /// The sequence number of the last AppendEntries request, or the round of the last heartbeat.
         var number: UInt64
         var hasMatch = true
@@ -28,11 +28,11 @@ struct Following: Hashable, Sendable {
     }
 
     mutating func oweReply(to request: AppendEntries) {
-        appendReply = Reply(stream: request.stream, number: request.sequence)
+        appendReply = Reply(attempt: request.attempt, number: request.sequence)
     }
 
     mutating func oweReply(to heartbeat: Heartbeat, hasMatch: Bool) {
-        heartbeatReply = Reply(stream: heartbeat.stream, number: heartbeat.round, hasMatch: hasMatch)
+        heartbeatReply = Reply(attempt: heartbeat.attempt, number: heartbeat.round, hasMatch: hasMatch)
     }
 
     mutating func settleAppendReply() { appendReply = nil }
@@ -44,24 +44,24 @@ struct Following: Hashable, Sendable {
 extension RaftEngine {
     mutating func receive(_ request: AppendEntries, from sender: Member) {
         guard acknowledgeLeader(sender, term: request.term) else {
-            // The sender learns the higher term from the reply (rule V9). The reply uses stream 0, which no leader
+            // The sender learns the higher term from the reply (rule V9). The reply uses attempt 0, which no leader
             // uses, so the sender ignores the rest even if it leads this term by now (rule P3).
             if !hasFailed {
-                reply(to: sender, stream: 0, sequence: request.sequence, .conflict(hint: .zero))
+                reply(to: sender, attempt: 0, sequence: request.sequence, .conflict(hint: .zero))
             }
             return
         }
         leaderCommit = request.leaderCommit
         times.lastRequest = now
         if isUnreadable(request.previous) {
-            reportCorruption(to: sender, stream: request.stream)
+            reportCorruption(to: sender, attempt: request.attempt)
             return
         }
         guard matches(request.previous) else {
             let hint = conflictHint(for: request.previous)
             effects.append(.trace(.conflict(sender.id, request.previous.index)))
             // A conflict acknowledges nothing, so the reply need not wait for the disk.
-            reply(to: sender, stream: request.stream, sequence: request.sequence, .conflict(hint: hint))
+            reply(to: sender, attempt: request.attempt, sequence: request.sequence, .conflict(hint: hint))
             return
         }
         let entries = admitted(request.entries)
@@ -81,7 +81,7 @@ extension RaftEngine {
         guard acknowledgeLeader(sender, term: heartbeat.term) else {
             if !hasFailed {
                 replyToHeartbeat(
-                    from: sender, Following.Reply(stream: 0, number: heartbeat.round, hasMatch: false))
+                    from: sender, Following.Reply(attempt: 0, number: heartbeat.round, hasMatch: false))
             }
             return
         }
@@ -92,7 +92,7 @@ extension RaftEngine {
             // These reports keep the leader in office, so this node must also confirm that leader's reads. It can, once
             // its term is durable, and the leader has the report and builds on no entry (rule D3).
             guard !isTermPending else { return }
-            reportCorruption(to: sender, stream: heartbeat.stream)
+            reportCorruption(to: sender, attempt: heartbeat.attempt)
             guard heartbeat.previous.index == .zero else { return }
         }
         expireLeaderCommit()
@@ -224,7 +224,7 @@ extension RaftEngine {
         if durable == following.verified || isStuck {
             following.settleAppendReply()
         }
-        reply(to: leader, stream: owed.stream, sequence: owed.number, .matched(durable))
+        reply(to: leader, attempt: owed.attempt, sequence: owed.number, .matched(durable))
     }
 
     private mutating func sendOwedHeartbeatReply() {
@@ -235,7 +235,8 @@ extension RaftEngine {
 
     private mutating func replyToHeartbeat(from sender: Member, _ owed: Following.Reply) {
         var reply = HeartbeatReply(
-            term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch, accepted: following.verified,
+            term: term, attempt: owed.attempt, round: owed.number, hasMatch: owed.hasMatch,
+            accepted: following.verified,
             matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
             faults: faults, fitness: condition.fitness, request: requestToLeader)
         reply.space = condition.space
@@ -243,10 +244,10 @@ extension RaftEngine {
     }
 
     private mutating func reply(
-        to sender: Member, stream: UInt32, sequence: UInt64, _ outcome: AppendReply.Outcome
+        to sender: Member, attempt: UInt32, sequence: UInt64, _ outcome: AppendReply.Outcome
     ) {
         var reply = AppendReply(
-            term: term, stream: stream, sequence: sequence, outcome: outcome, isDiskFull: logSpace.isFull)
+            term: term, attempt: attempt, sequence: sequence, outcome: outcome, isDiskFull: logSpace.isFull)
         if case .matched = outcome {
             reply.promise = promise
         }

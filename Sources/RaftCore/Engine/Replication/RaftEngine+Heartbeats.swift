@@ -65,7 +65,8 @@ extension RaftEngine {
         send(
             .heartbeat(
                 Heartbeat(
-                    term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound,
+                    term: term, attempt: peers[slot].attempt, previous: previous, leaderCommit: commit,
+                    round: readRound,
                     obstacle: obstacleToForwarding(by: slot), time: stamp())),
             to: peer)
     }
@@ -74,7 +75,7 @@ extension RaftEngine {
 
     mutating func receive(_ reply: HeartbeatReply, from sender: Member) {
         clearSuspicion(of: sender, ifDisprovedBy: reply)
-        guard let slot = slotOfReply(term: reply.term, stream: reply.stream, from: sender) else { return }
+        guard let slot = slotOfReply(term: reply.term, attempt: reply.attempt, from: sender) else { return }
         guard reply.hasMatch else {
             // A heartbeat builds on what the peer acknowledged in this very term, so the peer lost entries (rule L3).
             suspect(slot)

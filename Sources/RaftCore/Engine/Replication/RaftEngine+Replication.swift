@@ -105,7 +105,7 @@ extension RaftEngine {
             effects.append(
                 .readEntries(
                     from: next, through: min(last, log.flushed, next + (window - 1)),
-                    for: peers[slot].member.id, stream: peers[slot].stream))
+                    for: peers[slot].member.id, attempt: peers[slot].attempt))
             return false
         }
         sendRequest(batch, to: slot)
@@ -119,15 +119,15 @@ extension RaftEngine {
         send(
             .appendEntries(
                 AppendEntries(
-                    term: term, stream: peers[slot].stream, sequence: peers[slot].sequence,
+                    term: term, attempt: peers[slot].attempt, sequence: peers[slot].sequence,
                     previous: LogID(term: previousTerm, index: previous), leaderCommit: commitIndex, entries: batch)),
             to: peers[slot].member)
     }
 
-    /// Starts a new stream with one request, whose answer shows up to which point the logs agree. A peer that does not
+    /// Starts a new attempt with one request, whose answer shows up to which point the logs agree. A peer that does not
     /// answer gets one probe at a time, at growing intervals (rule P5).
     mutating func probe(_ slot: Int, withEntries: Bool = true) {
-        peers[slot].beginStream()
+        peers[slot].beginAttempt()
         peers[slot].isProbing = true
         peers[slot].probesOwnMatch =
             peers[slot].matchIndex > .zero && peers[slot].nextIndex.previous == peers[slot].matchIndex
@@ -149,19 +149,19 @@ extension RaftEngine {
         min(peers[slot].times.roundTrip ?? 0, options.electionTimeout.upperBound)
     }
 
-    /// Starts a new stream that continues from `next`.
+    /// Starts a new attempt that continues from `next`.
     mutating func restart(_ slot: Int, from next: LogIndex) {
-        peers[slot].beginStream()
+        peers[slot].beginAttempt()
         peers[slot].nextIndex = max(min(next, log.last.index.next), peers[slot].matchIndex.next)
         peers[slot].times.stalledSince = nil
         replicate(to: slot)
     }
 
     mutating func entriesRead(
-        _ batch: EntryBatch, for peer: NodeID, stream: UInt32
+        _ batch: EntryBatch, for peer: NodeID, attempt: UInt32
     ) {
         guard role == .leader,
-            let slot = progress.firstIndex(where: { $0.member.id == peer && $0.isReading && $0.stream == stream })
+            let slot = progress.firstIndex(where: { $0.member.id == peer && $0.isReading && $0.attempt == attempt })
         else { return }
         peers[slot].isReading = false
         // The entries may have been read during an earlier leadership and diverge from the current log. Equal terms

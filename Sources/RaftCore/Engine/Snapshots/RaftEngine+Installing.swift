@@ -12,7 +12,7 @@ extension RaftEngine {
     mutating func receive(_ request: InstallSnapshot, from sender: Member) {
         guard acknowledgeLeader(sender, term: request.term) else {
             if !hasFailed {
-                answer(sender, stream: 0, snapshot: request.snapshot.id, .wants(0))
+                answer(sender, attempt: 0, snapshot: request.snapshot.id, .wants(0))
             }
             return
         }
@@ -24,17 +24,17 @@ extension RaftEngine {
             )
             return
         }
-        snapshots.stream = request.stream
+        snapshots.attempt = request.attempt
         if let installing = snapshots.installing {
             // Only one snapshot is installed at a time. This one has arrived completely, and the installation may take
             // any time.
             if installing.snapshot.id == snapshot.id {
-                answer(sender, stream: request.stream, snapshot: snapshot.id, .wants(snapshot.size))
+                answer(sender, attempt: request.attempt, snapshot: snapshot.id, .wants(snapshot.size))
             }
             return
         }
         if let corruption = log.corruption, snapshot.last.index < corruption.lostSnapshot {
-            reportCorruption(to: sender, stream: request.stream)
+            reportCorruption(to: sender, attempt: request.attempt)
             return
         }
         if !needsSnapshot(snapshot), isCovered(snapshot) {
@@ -83,7 +83,7 @@ extension RaftEngine {
         guard let accepted = receiving.accepted else { return }
         if request.bytes.isEmpty || request.offset > accepted {
             // The leader offered the snapshot again, or a chunk was lost.
-            answer(sender, stream: request.stream, snapshot: snapshot.id, .wants(receiving.written))
+            answer(sender, attempt: request.attempt, snapshot: snapshot.id, .wants(receiving.written))
             return
         }
         guard request.offset == accepted, UInt64(request.bytes.count) <= snapshot.size - accepted else { return }
@@ -107,7 +107,7 @@ extension RaftEngine {
             snapshots.receiving?.accepted = written
         }
         if let leader, role == .follower {
-            answer(leader, stream: snapshots.stream, snapshot: id, .wants(written))
+            answer(leader, attempt: snapshots.attempt, snapshot: id, .wants(written))
         }
         guard isWhole else { return }
         snapshots.receiving = nil
@@ -132,7 +132,7 @@ extension RaftEngine {
         guard snapshots.receiving?.snapshot.id == id else { return }
         snapshotNotReceived(id, "snapshot \(id) needs \((missingBytes >> 20) + 1) MiB more disk space: grow the volume")
         guard let leader, role == .follower else { return }
-        answer(leader, stream: snapshots.stream, snapshot: id, .lacksSpace(missingBytes))
+        answer(leader, attempt: snapshots.attempt, snapshot: id, .lacksSpace(missingBytes))
     }
 
     private mutating func dropReceiving() {
@@ -232,14 +232,14 @@ extension RaftEngine {
     /// leader retries (rule V14).
     private mutating func acknowledge(_ snapshot: Snapshot, through index: LogIndex, to leader: Member) {
         guard !isTermPending else { return }
-        answer(leader, stream: snapshots.stream, snapshot: snapshot.id, .installed(index))
+        answer(leader, attempt: snapshots.attempt, snapshot: snapshot.id, .installed(index))
     }
 
     private mutating func answer(
-        _ leader: Member, stream: UInt32, snapshot id: SnapshotID, _ outcome: InstallSnapshotReply.Outcome
+        _ leader: Member, attempt: UInt32, snapshot id: SnapshotID, _ outcome: InstallSnapshotReply.Outcome
     ) {
         send(
             .installSnapshotReply(
-                InstallSnapshotReply(term: term, stream: stream, snapshot: id, outcome: outcome)), to: leader)
+                InstallSnapshotReply(term: term, attempt: attempt, snapshot: id, outcome: outcome)), to: leader)
     }
 }

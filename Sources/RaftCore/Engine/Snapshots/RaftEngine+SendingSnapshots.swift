@@ -12,7 +12,7 @@ extension RaftEngine {
         // A removed node gets a snapshot too: it contains the configuration without that node, and a node so far behind
         // cannot learn of its removal in another way.
         guard snapshots.newest != nil || transferIndex(slot) != nil else { return }
-        peers[slot].beginStream()
+        peers[slot].beginAttempt()
         peers[slot].mode = .snapshot
         if !canResumeTransfer(to: slot) {
             beginTransfer(to: slot)
@@ -108,7 +108,7 @@ extension RaftEngine {
         send(
             .installSnapshot(
                 InstallSnapshot(
-                    term: term, stream: peers[slot].stream, snapshot: snapshot, offset: offset, bytes: bytes)),
+                    term: term, attempt: peers[slot].attempt, snapshot: snapshot, offset: offset, bytes: bytes)),
             to: peers[slot].member)
     }
 
@@ -129,7 +129,7 @@ extension RaftEngine {
             .readSnapshot(
                 transfer.snapshot, offset: transfer.sent,
                 count: Int(min(chunk, transfer.snapshot.size - transfer.sent)), for: peers[slot].member.id,
-                stream: peers[slot].stream))
+                attempt: peers[slot].attempt))
     }
 
     /// Returns whether no write can commit until a voter has its snapshot. The rate limit is meant to protect writes,
@@ -146,10 +146,10 @@ extension RaftEngine {
 
     /// Sends a chunk that storage has read. `bytes` is nil if the body no longer exists.
     mutating func snapshotRead(
-        _ bytes: [UInt8]?, at offset: UInt64, for peer: NodeID, stream: UInt32
+        _ bytes: [UInt8]?, at offset: UInt64, for peer: NodeID, attempt: UInt32
     ) {
         guard role == .leader,
-            let slot = progress.firstIndex(where: { $0.member.id == peer && $0.stream == stream }),
+            let slot = progress.firstIndex(where: { $0.member.id == peer && $0.attempt == attempt }),
             peers[slot].mode == .snapshot,
             let at = transferIndex(slot), transfers[at].isReading
         else { return }
@@ -172,7 +172,7 @@ extension RaftEngine {
     }
 
     mutating func receive(_ reply: InstallSnapshotReply, from sender: Member) {
-        guard let slot = slotOfReply(term: reply.term, stream: reply.stream, from: sender),
+        guard let slot = slotOfReply(term: reply.term, attempt: reply.attempt, from: sender),
             peers[slot].mode == .snapshot, let at = transferIndex(slot), transfers[at].phase != .opening,
             transfers[at].snapshot.id == reply.snapshot
         else { return }

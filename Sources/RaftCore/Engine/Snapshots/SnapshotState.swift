@@ -36,8 +36,8 @@ package struct SnapshotState: Hashable, Sendable {
     var calls: [Call] = []
     /// The write that records the newest snapshot, while it is pending.
     var naming: WriteID?
-    /// The number of the leader's stream that carries the snapshot (rule P3).
-    var stream: UInt32 = 0
+    /// The number of the leader's attempt that carries the snapshot (rule P3).
+    var attempt: UInt32 = 0
     private let placement = FixedPlacement()
 
     /// Whether entries may be applied. They must wait until the state machine has been told to restore a snapshot that

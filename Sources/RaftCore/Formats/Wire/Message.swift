@@ -151,8 +151,8 @@ package struct VoteReply: Hashable, Sendable {
 package struct AppendEntries: Hashable, Sendable {
     package var term: Term
     /// The number of the leader's attempt to replicate to this peer. A new one starts after each loss (rule P3).
-    package var stream: UInt32
-    /// The number of the request within its stream.
+    package var attempt: UInt32
+    /// The number of the request within its attempt.
     package var sequence: UInt64
     /// The entry before the first one sent: prevLogTerm and prevLogIndex.
     package var previous: LogID
@@ -168,7 +168,7 @@ package struct AppendReply: Hashable, Sendable {
         case conflict(hint: LogID)
     }
     package var term: Term
-    package var stream: UInt32
+    package var attempt: UInt32
     package var sequence: UInt64
     package var outcome: Outcome
     /// The time in nanoseconds for which the sender votes for no other node, counted from its receipt of the request
@@ -181,7 +181,7 @@ package struct AppendReply: Hashable, Sendable {
 /// AppendEntries without entries, in a separate queue (rules L3, P6).
 package struct Heartbeat: Hashable, Sendable {
     package var term: Term
-    package var stream: UInt32
+    package var attempt: UInt32
     /// The peer's matchIndex and the term of that entry.
     package var previous: LogID
     /// The leader's commit index, limited to `previous.index`.
@@ -223,7 +223,7 @@ package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
 
 package struct HeartbeatReply: Hashable, Sendable {
     package var term: Term
-    package var stream: UInt32
+    package var attempt: UInt32
     /// The disk space that the holder of the write lock may take on the sender; the maximum for no limit (rule C21).
     package var availableKibibytes = UInt32.max
     package var round: UInt64
@@ -256,7 +256,7 @@ package enum MemberRequest: Hashable, Sendable {
 /// Reports corrupt entries, in reply to a request that builds on them (rule D3).
 package struct LogCorrupt: Hashable, Sendable {
     package var term: Term
-    package var stream: UInt32
+    package var attempt: UInt32
     /// The last entry before the corruption.
     package var intact: LogID
     /// The position of the sender's own snapshot if it is lost: the leader must first send one that is at least as new.
@@ -268,7 +268,7 @@ package struct LogCorrupt: Hashable, Sendable {
 package struct InstallSnapshot: Hashable, Sendable {
     package var term: Term
     /// The number of the leader's attempt to replicate to this peer (rule P3).
-    package var stream: UInt32
+    package var attempt: UInt32
     /// The snapshot's description: lastIncludedIndex, lastIncludedTerm, the configuration, and the identity of its body
     /// (rule S1).
     package var snapshot: Snapshot
@@ -288,7 +288,7 @@ package struct InstallSnapshotReply: Hashable, Sendable {
         case lacksSpace(UInt64)
     }
     package var term: Term
-    package var stream: UInt32
+    package var attempt: UInt32
     package var snapshot: SnapshotID
     package var outcome: Outcome
 }

@@ -78,7 +78,7 @@ package enum MessageCodec {
         case .appendEntries(let message):
             begin(3)
             writer.write(message.term.rawValue)
-            writer.write(message.stream)
+            writer.write(message.attempt)
             writer.write(message.sequence)
             writer.write(message.previous)
             writer.write(message.leaderCommit.rawValue)
@@ -86,7 +86,7 @@ package enum MessageCodec {
         case .appendReply(let message):
             begin(4)
             writer.write(message.term.rawValue)
-            writer.write(message.stream)
+            writer.write(message.attempt)
             writer.write(message.sequence)
             switch message.outcome {
             case .matched(let index):
@@ -100,7 +100,7 @@ package enum MessageCodec {
         case .heartbeat(let message):
             begin(5)
             writer.write(message.term.rawValue)
-            writer.write(message.stream)
+            writer.write(message.attempt)
             writer.write(message.previous)
             writer.write(message.leaderCommit.rawValue)
             writer.write(message.round)
@@ -109,7 +109,7 @@ package enum MessageCodec {
         case .heartbeatReply(let message):
             begin(6)
             writer.write(message.term.rawValue)
-            writer.write(message.stream)
+            writer.write(message.attempt)
             writer.write(message.round)
             let hasSpace = message.availableKibibytes != .max
             writer.writeFlags(message.hasMatch, message.fitness.usesAutopilot, third: hasSpace)
@@ -182,20 +182,20 @@ package enum MessageCodec {
         case .logCorrupt(let message):
             begin(16)
             writer.write(message.term.rawValue)
-            writer.write(message.stream)
+            writer.write(message.attempt)
             writer.write(message.intact)
             writer.write(message.lostSnapshot.rawValue)
         case .installSnapshot(let message):
             begin(12)
             writer.write(message.term.rawValue)
-            writer.write(message.stream)
+            writer.write(message.attempt)
             writer.write(message.offset)
             writer.writeBlock(message.snapshot.encoded())
             writer.writeBlock(message.bytes)
         case .installSnapshotReply(let message):
             begin(13)
             writer.write(message.term.rawValue)
-            writer.write(message.stream)
+            writer.write(message.attempt)
             writer.write(message.snapshot.last)
             writer.write(message.snapshot.size)
             writer.write(message.snapshot.checksum)
@@ -322,7 +322,7 @@ package enum MessageCodec {
             return .voteReply(reply)
         case 3:
             let term = try readTerm(&reader)
-            let stream: UInt32 = try reader.read()
+            let attempt: UInt32 = try reader.read()
             let sequence: UInt64 = try reader.read()
             let previous = try readID(&reader)
             let commit = try readIndex(&reader)
@@ -340,22 +340,22 @@ package enum MessageCodec {
             }
             return .appendEntries(
                 AppendEntries(
-                    term: term, stream: stream, sequence: sequence, previous: previous, leaderCommit: commit,
+                    term: term, attempt: attempt, sequence: sequence, previous: previous, leaderCommit: commit,
                     entries: entries))
         case 4:
             let term = try readTerm(&reader)
-            let stream: UInt32 = try reader.read()
+            let attempt: UInt32 = try reader.read()
             let sequence: UInt64 = try reader.read()
             let (isConflict, isDiskFull, _, _) = try reader.readFlags(count: 2)
             let id = try readID(&reader)
             return .appendReply(
                 AppendReply(
-                    term: term, stream: stream, sequence: sequence,
+                    term: term, attempt: attempt, sequence: sequence,
                     outcome: isConflict ? .conflict(hint: id) : .matched(id.index),
                     promise: try reader.readBounded(), isDiskFull: isDiskFull))
         case 5:
             var heartbeat = Heartbeat(
-                term: try readTerm(&reader), stream: try reader.read(), previous: try readID(&reader),
+                term: try readTerm(&reader), attempt: try reader.read(), previous: try readID(&reader),
                 leaderCommit: try readIndex(&reader), round: try reader.read())
             if reader.remaining > 0 {
                 let obstacle: UInt8 = try reader.read()
@@ -368,13 +368,13 @@ package enum MessageCodec {
             return .heartbeat(heartbeat)
         case 6:
             let term = try readTerm(&reader)
-            let stream: UInt32 = try reader.read()
+            let attempt: UInt32 = try reader.read()
             let round: UInt64 = try reader.read()
             let (hasMatch, usesAutopilot, hasSpace, _) = try reader.readFlags(count: 3)
             let faults = MemberFaults(rawValue: try reader.read())
             guard faults.isSubset(of: .all) else { throw WireError.outOfBounds(reader.offset - 1) }
             var reply = HeartbeatReply(
-                term: term, stream: stream, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),
+                term: term, attempt: attempt, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),
                 matched: try readIndex(&reader), promise: try reader.readBounded(), faults: faults,
                 fitness: try readFitness(&reader))
             reply.fitness.usesAutopilot = usesAutopilot
@@ -410,7 +410,7 @@ package enum MessageCodec {
             return .removed(Removed(configuration: try readID(&reader), answers: try reader.read()))
         case 12:
             let term = try readTerm(&reader)
-            let stream: UInt32 = try reader.read()
+            let attempt: UInt32 = try reader.read()
             let offset = try reader.readBounded()
             let header = try reader.readRaw(Int(try reader.read(UInt32.self)))
             let snapshot: Snapshot
@@ -425,10 +425,10 @@ package enum MessageCodec {
                 throw WireError(description: "has bytes past the end of the snapshot")
             }
             return .installSnapshot(
-                InstallSnapshot(term: term, stream: stream, snapshot: snapshot, offset: offset, bytes: bytes))
+                InstallSnapshot(term: term, attempt: attempt, snapshot: snapshot, offset: offset, bytes: bytes))
         case 13:
             let term = try readTerm(&reader)
-            let stream: UInt32 = try reader.read()
+            let attempt: UInt32 = try reader.read()
             let last = try readID(&reader)
             let id = SnapshotID(last: last, size: try reader.readBounded(), checksum: try reader.read())
             let outcome: InstallSnapshotReply.Outcome
@@ -439,7 +439,7 @@ package enum MessageCodec {
             default: throw WireError.outOfBounds(reader.offset - 1)
             }
             return .installSnapshotReply(
-                InstallSnapshotReply(term: term, stream: stream, snapshot: id, outcome: outcome))
+                InstallSnapshotReply(term: term, attempt: attempt, snapshot: id, outcome: outcome))
         case 14:
             return .readIndex(
                 ReadIndex(
@@ -457,7 +457,7 @@ package enum MessageCodec {
         case 16:
             return .logCorrupt(
                 LogCorrupt(
-                    term: try readTerm(&reader), stream: try reader.read(), intact: try readID(&reader),
+                    term: try readTerm(&reader), attempt: try reader.read(), intact: try readID(&reader),
                     lostSnapshot: try readIndex(&reader)))
         case 17:
             return .outdatedIncarnation(

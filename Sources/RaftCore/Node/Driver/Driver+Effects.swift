@@ -94,10 +94,10 @@ extension Driver {
         observer.willCarryOut(effect, &engine)
         switch effect {
         case .probeDisk(let bytes): host.storage.probe(bytes: bytes)
-        case .readEntries(let first, let last, let peer, let stream):
+        case .readEntries(let first, let last, let peer, let attempt):
             guard first <= last else { return }
             flushStorage()
-            host.storage.writer.read(first..<last.next, for: peer, stream: stream)
+            host.storage.writer.read(first..<last.next, for: peer, attempt: attempt)
         case .membershipChanged:
             // Send these first: one may be for a member that the new configuration does not contain.
             sendMessages()
@@ -116,8 +116,8 @@ extension Driver {
         case .openSnapshot(let snapshot): snapshots.open(snapshot.id)
         case .openSnapshotStream(let order, let position, let peer):
             snapshots.openStream(position, order: order, for: peer, &engine)
-        case .readSnapshot(let snapshot, let offset, let count, let peer, let stream):
-            snapshots.read(snapshot, at: offset, count: count, for: peer, stream: stream, engine)
+        case .readSnapshot(let snapshot, let offset, let count, let peer, let attempt):
+            snapshots.read(snapshot, at: offset, count: count, for: peer, attempt: attempt, engine)
         case .receiveSnapshot(let snapshot, let offset, let bytes):
             snapshots.carry(.receive(snapshot, offset: offset, bytes))
         case .dropReceived: snapshots.carry(.drop)

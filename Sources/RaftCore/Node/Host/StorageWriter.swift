@@ -7,7 +7,7 @@ final class StorageWriter: Job {
     private struct Read {
         var range: Range<LogIndex>
         var peer: NodeID
-        var stream: UInt32
+        var attempt: UInt32
     }
 
     private struct Queue {
@@ -61,9 +61,9 @@ final class StorageWriter: Job {
     }
 
     /// Reads entries for a peer. At most one read per peer is pending.
-    func read(_ range: Range<LogIndex>, for peer: NodeID, stream: UInt32) {
+    func read(_ range: Range<LogIndex>, for peer: NodeID, attempt: UInt32) {
         let mustSchedule = queue.withLock { queue in
-            queue.reads.append(Read(range: range, peer: peer, stream: stream))
+            queue.reads.append(Read(range: range, peer: peer, attempt: attempt))
             defer { queue.isScheduled = true }
             return !queue.isScheduled
         }
@@ -145,10 +145,10 @@ final class StorageWriter: Job {
     private func perform(_ read: Read) {
         do {
             let batch = try storage.entries(in: read.range, maxBytes: options.maximumRequestBytes)
-            report(.input(.entriesRead(batch, for: read.peer, stream: read.stream)))
+            report(.input(.entriesRead(batch, for: read.peer, attempt: read.attempt)))
         } catch let error as StorageError where error.code == .missing {
             // A truncation may have overtaken the read.
-            report(.input(.entriesRead(.empty, for: read.peer, stream: read.stream)))
+            report(.input(.entriesRead(.empty, for: read.peer, attempt: read.attempt)))
         } catch {
             report(.failure(.storage(error)))
         }

@@ -10,7 +10,7 @@ final class SnapshotCarrier: Job {
         case keep(SnapshotID, any SnapshotReader)
         /// Close the snapshot, because no peer is receiving it.
         case close(SnapshotID)
-        case read(Snapshot, offset: UInt64, count: Int, peer: NodeID, stream: UInt32)
+        case read(Snapshot, offset: UInt64, count: Int, peer: NodeID, attempt: UInt32)
         case receive(Snapshot, offset: UInt64, [UInt8])
         case drop
     }
@@ -80,10 +80,10 @@ final class SnapshotCarrier: Job {
         switch order {
         case .keep(let id, let reader): state.keep(id, reader)
         case .close(let id): state.bodies.removeAll { $0.id == id }
-        case .read(let snapshot, let offset, let count, let peer, let stream):
+        case .read(let snapshot, let offset, let count, let peer, let attempt):
             do {
                 let bytes = try read(snapshot, at: offset, count: count, &state)
-                report(.input(.snapshotRead(bytes, offset: offset, for: peer, stream: stream)))
+                report(.input(.snapshotRead(bytes, offset: offset, for: peer, attempt: attempt)))
             } catch {
                 report(.input(.snapshotCorrupt(snapshot.id, "\(error)")))
             }

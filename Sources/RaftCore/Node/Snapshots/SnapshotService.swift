@@ -162,18 +162,18 @@ final class SnapshotService {
 
     /// Reads a chunk for a peer, from its stream or else from the snapshot's file.
     func read(
-        _ snapshot: Snapshot, at offset: UInt64, count: Int, for peer: NodeID, stream: UInt32, _ engine: RaftEngine
+        _ snapshot: Snapshot, at offset: UInt64, count: Int, for peer: NodeID, attempt: UInt32, _ engine: RaftEngine
     ) {
         guard let order = engine.transfers.first(where: { $0.member.id == peer })?.streamOrder else {
             // The transfer may have stopped in the iteration that ordered the read.
             guard sent.contains(snapshot.id) else { return }
-            return carry(.read(snapshot, offset: offset, count: count, peer: peer, stream: stream))
+            return carry(.read(snapshot, offset: offset, count: count, peer: peer, attempt: attempt))
         }
         let source = streams.first { $0.order == order }?.stream.withLock { $0 }
         source?.read(at: offset, count: count) { [mailbox = host.mailbox] result in
             // The stream reports its failure itself.
             guard let bytes = try? result.get() else { return }
-            mailbox.post(.input(.snapshotRead(bytes, offset: offset, for: peer, stream: stream)))
+            mailbox.post(.input(.snapshotRead(bytes, offset: offset, for: peer, attempt: attempt)))
         }
     }
 

@@ -99,7 +99,7 @@ struct EntryExtensionsTests {
                     from: TestEngine.member(2), to: follower.engine.member,
                     message: .appendEntries(
                         AppendEntries(
-                            term: 2, stream: 1, sequence: 1, previous: last, leaderCommit: 0,
+                            term: 2, attempt: 1, sequence: 1, previous: last, leaderCommit: 0,
                             entries: builder.finish())))))
         #expect(follower.engine.hasFailed)
         #expect(effects.writes.allSatisfy { $0.entries.isEmpty })

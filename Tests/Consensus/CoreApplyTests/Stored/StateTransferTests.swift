@@ -52,7 +52,7 @@ struct StateTransferTests {
 
     private func reply(_ outcome: InstallSnapshotReply.Outcome, to snapshot: Snapshot, _ node: inout TestEngine) {
         let reply = InstallSnapshotReply(
-            term: node.engine.term, stream: node.progress(of: 3).stream, snapshot: snapshot.id, outcome: outcome)
+            term: node.engine.term, attempt: node.progress(of: 3).attempt, snapshot: snapshot.id, outcome: outcome)
         node.receive(.installSnapshotReply(reply), from: 3)
     }
 
@@ -89,7 +89,7 @@ struct StateTransferTests {
         var (node, snapshot) = try sendingLeader(snapshotRate: 1)
         reply(.wants(0), to: snapshot, &node)
         let chunk = [UInt8](repeating: 0, count: 50)
-        node.step(.snapshotRead(chunk, offset: 0, for: 3, stream: node.progress(of: 3).stream))
+        node.step(.snapshotRead(chunk, offset: 0, for: 3, attempt: node.progress(of: 3).attempt))
         node.beat([2, 3], times: 10)
         #expect(node.engine.transfers.map(\.isReading) == [false])
         node.beat([3], times: 10)
@@ -186,9 +186,9 @@ struct StateTransferTests {
         #expect(waits == [1, 2, 4])
 
         var follower = try TestEngine(3)
-        let offer = InstallSnapshot(term: snapshot.last.term, stream: 1, snapshot: snapshot, offset: 0, bytes: [])
+        let offer = InstallSnapshot(term: snapshot.last.term, attempt: 1, snapshot: snapshot, offset: 0, bytes: [])
         follower.receive(.installSnapshot(offer), from: 1)
-        let answer = InstallSnapshotReply(term: offer.term, stream: 1, snapshot: snapshot.id, outcome: .lacksSpace(77))
+        let answer = InstallSnapshotReply(term: offer.term, attempt: 1, snapshot: snapshot.id, outcome: .lacksSpace(77))
         let effects = follower.step(.snapshotDoesNotFit(snapshot.id, missingBytes: 77))
         #expect(effects.messages.map(\.message) == [.installSnapshotReply(answer)])
     }
@@ -281,7 +281,7 @@ struct StateTransferTests {
     private func answerHeartbeat(of node: inout TestEngine, as peer: UInt64, _ request: MemberRequest?) -> Effects {
         let progress = node.progress(of: peer)
         var reply = HeartbeatReply(
-            term: node.engine.term, stream: progress.stream, round: 1, hasMatch: true, accepted: progress.matchIndex,
+            term: node.engine.term, attempt: progress.attempt, round: 1, hasMatch: true, accepted: progress.matchIndex,
             matched: progress.matchIndex)
         reply.request = request
         reply.faults = request == nil ? [] : .corruptState
@@ -322,7 +322,7 @@ struct StateTransferTests {
         if isCorrupt { node.step(.corruptionFound(at: 5)) }
         var snapshot = try sendingLeader().1
         snapshot.last = LogID(term: 1, index: index)
-        let offer = InstallSnapshot(term: 9, stream: 1, snapshot: snapshot, offset: 0, bytes: [])
+        let offer = InstallSnapshot(term: 9, attempt: 1, snapshot: snapshot, offset: 0, bytes: [])
         #expect(!halts(node.receive(.installSnapshot(offer), from: 1)))
         return (node, snapshot)
     }
@@ -357,7 +357,7 @@ struct StateTransferTests {
         let record = try #require(try leader().engine.snapshots.newest)
         #expect(try record.encoded().withUnsafeBytes { try Snapshot(decoding: $0) } == record)
         var follower = try TestEngine(3)
-        let offer = InstallSnapshot(term: record.last.term, stream: 1, snapshot: record, offset: 0, bytes: [])
+        let offer = InstallSnapshot(term: record.last.term, attempt: 1, snapshot: record, offset: 0, bytes: [])
         follower.receive(.installSnapshot(offer), from: 1)
         #expect(follower.engine.snapshots.receiving == nil)
     }

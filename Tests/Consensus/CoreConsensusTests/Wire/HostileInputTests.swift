@@ -32,7 +32,7 @@ struct HostileInputTests {
         let format = Self.formats[number]
         // The last fields of a heartbeat are optional, so without all of them it is another valid message.
         let bare = Samples.encode(
-            .heartbeat(Heartbeat(term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)))
+            .heartbeat(Heartbeat(term: 3, attempt: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)))
         for count in 0..<format.bytes.count where !format.bytes.prefix(count).elementsEqual(bare) {
             #expect(throws: (any Error).self, "\(format.name) cut to \(count)") {
                 try format.bytes.prefix(count).withUnsafeBytes { try format.read($0) }
@@ -89,12 +89,12 @@ struct HostileInputTests {
                 .voteRequest(
                     VoteRequest(term: 1, round: 1, isPreVote: false, last: LogID(term: 1, index: LogIndex(value)))),
                 .voteReply(VoteReply(term: 1, askedTerm: Term(value), round: 1, isPreVote: true, isGranted: true)),
-                .appendReply(AppendReply(term: 1, stream: 1, sequence: 1, outcome: .matched(LogIndex(value)))),
+                .appendReply(AppendReply(term: 1, attempt: 1, sequence: 1, outcome: .matched(LogIndex(value)))),
                 .heartbeat(
-                    Heartbeat(term: 1, stream: 1, previous: .zero, leaderCommit: LogIndex(value), round: .max)),
+                    Heartbeat(term: 1, attempt: 1, previous: .zero, leaderCommit: LogIndex(value), round: .max)),
                 .heartbeatReply(
                     HeartbeatReply(
-                        term: 1, stream: 1, round: 1, hasMatch: true, accepted: LogIndex(value), matched: 0)),
+                        term: 1, attempt: 1, round: 1, hasMatch: true, accepted: LogIndex(value), matched: 0)),
             ]
             for message in messages {
                 let bytes = Samples.encode(message)

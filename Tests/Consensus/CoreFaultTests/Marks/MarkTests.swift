@@ -94,7 +94,7 @@ struct DriverMarkTests {
         let bench = try DriverBench(TestEngine.three, marks: MarkHistory())
         let before = bench.driver.host.processRun
         #expect(before.startCounter == 1 && before.nonce == 7 && before.term == 1)
-        bench.receive(.heartbeat(Heartbeat(term: 5, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
+        bench.receive(.heartbeat(Heartbeat(term: 5, attempt: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
         bench.environment.driver.run()
         #expect(bench.engine.term == 5 && bench.driver.host.processRun.term == 1)
         bench.settle()
@@ -112,7 +112,7 @@ struct DriverMarkTests {
         #expect(error.message.contains("start 6 was seen before") && error.message.contains("cannot rejoin"))
         #expect(bench.engine.hasFailed)
         _ = bench.transport.drainMessages()
-        bench.receive(.heartbeat(Heartbeat(term: 9, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
+        bench.receive(.heartbeat(Heartbeat(term: 9, attempt: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
         bench.settle()
         #expect(bench.transport.drainMessages().isEmpty)
     }
@@ -152,7 +152,7 @@ struct DriverMarkTests {
             bench.receive(
                 .appendEntries(
                     AppendEntries(
-                        term: 2, stream: 1, sequence: index.rawValue, previous: previous, leaderCommit: commit,
+                        term: 2, attempt: 1, sequence: index.rawValue, previous: previous, leaderCommit: commit,
                         entries: builder.finish())))
         }
         append(2, after: LogID(term: 1, index: 1), commit: 2)

@@ -7,7 +7,7 @@ enum Samples {
     static func heartbeat(from: Member, to: Member, round: UInt64 = 1) -> Envelope {
         Envelope(
             from: from, to: to,
-            message: .heartbeat(Heartbeat(term: 3, stream: 1, previous: .zero, leaderCommit: .zero, round: round)))
+            message: .heartbeat(Heartbeat(term: 3, attempt: 1, previous: .zero, leaderCommit: .zero, round: round)))
     }
 
     static func query(from: Member, to: Member, nonce: UInt64 = 7) -> Envelope {
@@ -22,7 +22,7 @@ enum Samples {
             from: from, to: to,
             message: .appendEntries(
                 AppendEntries(
-                    term: 3, stream: 1, sequence: sequence, previous: .zero, leaderCommit: .zero,
+                    term: 3, attempt: 1, sequence: sequence, previous: .zero, leaderCommit: .zero,
                     entries: builder.finish())))
     }
 

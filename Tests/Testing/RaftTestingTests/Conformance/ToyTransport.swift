@@ -174,7 +174,7 @@ final class ToyTransport: Transport {
         case .repliesChanged:
             for position in envelopes.indices {
                 if case .appendReply(var reply) = envelopes[position].message {
-                    reply.stream += 1
+                    reply.attempt += 1
                     envelopes[position].message = .appendReply(reply)
                 }
             }

@@ -10,11 +10,11 @@ extension RaftEngine {
 
     /// Tells the leader from which index on this node needs the log again. Otherwise the leader would assume that the
     /// node lost acknowledged entries without knowing it.
-    mutating func reportCorruption(to leader: Member, stream: UInt32) {
+    mutating func reportCorruption(to leader: Member, attempt: UInt32) {
         guard let corruption = log.corruption else { return }
         send(
             .logCorrupt(
-                LogCorrupt(term: term, stream: stream, intact: log.last, lostSnapshot: corruption.lostSnapshot)),
+                LogCorrupt(term: term, attempt: attempt, intact: log.last, lostSnapshot: corruption.lostSnapshot)),
             to: leader)
     }
 
@@ -103,7 +103,7 @@ extension RaftEngine {
     /// Handles the report of a peer that its log is corrupt. The leader resends the lost entries, and does not count
     /// them for a quorum until the peer acknowledges them again.
     mutating func receive(_ message: LogCorrupt, from sender: Member) {
-        guard let slot = slotOfReply(term: message.term, stream: message.stream, from: sender) else { return }
+        guard let slot = slotOfReply(term: message.term, attempt: message.attempt, from: sender) else { return }
         if peers[slot].matchIndex > .zero {
             effects.append(.trace(.peerCorrupt(sender.id, message.intact.index)))
             peers[slot].matchIndex = .zero

@@ -117,7 +117,7 @@ extension RaftEngine {
         // A new leader's `matchIndex` of zero means "unknown". Resuming there would send the whole log or a snapshot.
         let next = peers[slot].matchIndex > .zero ? peers[slot].matchIndex.next : peers[slot].nextIndex
         if isDiskFull {
-            peers[slot].beginStream()
+            peers[slot].beginAttempt()
             peers[slot].nextIndex = next
             peers[slot].isProbing = true
             peers[slot].times.stalledSince = nil

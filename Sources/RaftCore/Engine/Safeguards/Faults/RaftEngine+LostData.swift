@@ -37,7 +37,7 @@ extension RaftEngine {
         effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
         peers[slot].isSuspect = true
         // Replies that the peer sent before its loss must not clear the suspicion.
-        peers[slot].beginStream()
+        peers[slot].beginAttempt()
         notifyIfSuspect(slot)
     }
 
@@ -59,7 +59,7 @@ extension RaftEngine {
     /// or came from another process (rule N6).
     mutating func clearSuspicion(of peer: Member, ifDisprovedBy reply: HeartbeatReply) {
         guard let slot = peerSlot(of: peer), peers[slot].isSuspect, reply.term == term, reply.hasMatch,
-            reply.stream == peers[slot].stream, reply.matched >= peers[slot].matchIndex
+            reply.attempt == peers[slot].attempt, reply.matched >= peers[slot].matchIndex
         else { return }
         peers[slot].isSuspect = false
         restart(slot, from: peers[slot].matchIndex.next)

@@ -50,7 +50,7 @@ extension RaftEngine {
         leadership.transfers.removeAll { $0.phase != .catchingUp }
         // A peer that needed the snapshot only for its state can still get entries.
         for slot in progress.indices where peers[slot].mode == .snapshot {
-            peers[slot].beginStream()
+            peers[slot].beginAttempt()
         }
     }
 

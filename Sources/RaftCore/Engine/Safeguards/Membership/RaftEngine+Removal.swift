@@ -47,7 +47,7 @@ extension RaftEngine {
             if !knows {
                 effects.append(.trace(.departureGivenUp(peers[slot].member.id)))
             }
-            leadership.highestDepartedStream = max(leadership.highestDepartedStream, peers[slot].stream)
+            leadership.highestDepartedAttempt = max(leadership.highestDepartedAttempt, peers[slot].attempt)
             leadership.progress.remove(at: slot)
             hasChanged = true
         }
