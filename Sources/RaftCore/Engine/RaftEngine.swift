@@ -231,7 +231,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .snapshotCorrupt(let id, let reason): snapshotCorrupt(id, reason)
         case .auditChanged(let previous, let audit): changeAudit(from: previous, to: audit)
         case .peerRolledBack(let peer, let evidence): recordRollback(of: peer, evidence: evidence)
-        case .peerStores(let peer, let time): knownPeers.endDoubt(about: peer, raisedBefore: time)
+        case .peerStores(let peer, let time): knownPeers.clearRollback(of: peer, detectedBefore: time)
         }
         endStep()
     }
@@ -240,7 +240,7 @@ package struct RaftEngine: Hashable, Sendable {
     package mutating func receive(_ envelope: Envelope, at now: Instant) {
         if hasFailed { return }
         times.now = now
-        if listens(to: envelope) {
+        if accepts(envelope) {
             receive(envelope.message, from: envelope.from, to: envelope.to)
         }
         endStep()
@@ -316,7 +316,7 @@ package struct RaftEngine: Hashable, Sendable {
 
         // The dissertation.
         case .timeoutNow(let message): receive(message, from: sender)
-        case .readIndex(let question): receive(question, from: sender)
+        case .readIndex(let request): receive(request, from: sender)
         case .readIndexReply(let reply): receive(reply, from: sender)
 
         // Safeguards.
@@ -343,13 +343,13 @@ package struct RaftEngine: Hashable, Sendable {
             retrySucceeded()
         }
         installationBecameDurable(id)
-        endSnapshotCalls(of: id)
+        completeSnapshotCalls(of: id)
         if wasHardStatePending, !log.isHardStatePending {
             hardStateBecameDurable()
         }
-        sendOwedReplies()
+        sendDeferredReplies()
         if role == .leader {
-            endWaitForDisk()
+            cancelStallTimeout()
             advanceCommit()
             releaseUncommitted()
         }
@@ -359,7 +359,7 @@ package struct RaftEngine: Hashable, Sendable {
 
     private mutating func hardStateBecameDurable() {
         formationBecameDurable()
-        sendOwedVote()
+        sendDeferredVote()
         if role == .candidate {
             candidacyBecameDurable()
         }
@@ -379,10 +379,10 @@ package struct RaftEngine: Hashable, Sendable {
             snapshotDeadlineReached()
         }
         if now >= times.transfers {
-            transfersDeadlineReached()
+            snapshotChunkDeadlineReached()
         }
-        if now >= times.waiters {
-            times.waiters = .distantFuture
+        if now >= times.proposalExpiry {
+            times.proposalExpiry = .distantFuture
             effects.append(.abandon)
         }
         if now >= times.followerReads {
@@ -420,7 +420,7 @@ package struct RaftEngine: Hashable, Sendable {
         health.fail()
         effects.append(.trace(.protocolViolation(reason)))
         failReads(.fenced)
-        endChange(.rejected(.fenced), orUnknown: "this node stopped after an error")
+        completeChange(.rejected(.fenced), orUnknown: "this node stopped after an error")
         if let leaderTransfer {
             completeLeaderTransfer(leaderTransfer, .rejected(.fenced))
         }
@@ -441,7 +441,7 @@ package struct RaftEngine: Hashable, Sendable {
         replacesLog: Bool = false
     ) -> WriteID {
         hard.commitHint = max(hard.commitHint, commitIndex)
-        forgetOldPromises()
+        expireOldPromises()
         var truncateAfter = truncateAfter
         var entries = entries
         var hardStateChanged = hardStateChanged

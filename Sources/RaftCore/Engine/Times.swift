@@ -16,19 +16,19 @@ package struct Times: Sendable {
         var stalledSince: Instant?
         /// The time when the current catch-up round began (D§4.2.1), and the time when the learner last made progress.
         var roundStart = Instant.origin
-        var advanced = Instant.origin
+        var lastProgress = Instant.origin
         /// The time when the leader stops telling a removed node of its removal, even if that node has not confirmed it
         /// (rule M6).
         var departBy = Instant.distantFuture
         /// The time when the rate limit allows the next chunk of a snapshot.
         var nextChunk = Instant.origin
         /// A heartbeat and an AppendEntries request that wait for their answers. The answers renew the lease (rule R4).
-        var beat = Followed()
-        var request = Followed()
+        var heartbeat = SendTimeTracker()
+        var request = SendTimeTracker()
         /// A lower bound for the time when the last message that the peer acknowledged was sent.
         package internal(set) var acknowledged: Instant?
         /// The time, by this leader's clock, until which the peer has promised to vote for no other node.
-        var promiseEnd = Instant.origin
+        var promiseExpiry = Instant.origin
         /// The time between the last answered heartbeat and its answer, in nanoseconds.
         var roundTrip: UInt64?
         /// The time by which the peer's `matchIndex` follows the commit index.
@@ -53,13 +53,13 @@ package struct Times: Sendable {
         mutating func renewPromise(of nanoseconds: UInt64, sentAt sent: Instant) {
             guard sent >= acknowledged ?? .origin else { return }
             acknowledged = sent
-            promiseEnd = sent + nanoseconds
+            promiseExpiry = sent + nanoseconds
         }
     }
 
     /// Tracks the send time of one outstanding message at a time. An answer to this message or to a later one shows
     /// that the peer received something sent at that time or later.
-    struct Followed: Sendable {
+    struct SendTimeTracker: Sendable {
         private var number: UInt64 = 0
         /// The time when the message was sent; nil if no message is recorded.
         private var sent: Instant?
@@ -108,7 +108,7 @@ package struct Times: Sendable {
     var bootstrapDelay: UInt64
     var listensUntil = Instant.origin
     /// The time when proposals that still wait after the leadership was lost fail with an unknown outcome (rule W2).
-    var waiters = Instant.distantFuture
+    var proposalExpiry = Instant.distantFuture
     /// The time when a pending membership change is checked again.
     var change = Instant.distantFuture
     /// The time from which a leader may tell nodes again that their incarnation is outdated (rule M11).
@@ -124,13 +124,13 @@ package struct Times: Sendable {
     /// The time when this follower last heard from the leader of its term (rule V9).
     var lastLeaderContact: Instant?
     /// The time until which this voter has promised a leader to vote for no other node (rule R4).
-    var promiseEnds = Instant.origin
+    var ownPromiseExpiry = Instant.origin
     /// The time until which a promise from before this start may still bind this voter (rule R6).
     var abstainsUntil = Instant.origin
     /// The time when the ReadIndex request is retried for the reads that wait on this follower.
     var followerReads = Instant.distantFuture
     /// The time of this follower's last question for reads, and for how long it waits before it replaces the question.
-    var question = (asked: Instant.origin, timeout: UInt64(0))
+    var readRequest = (asked: Instant.origin, timeout: UInt64(0))
     /// The time of the request that has set `RaftEngine.leaderCommit`.
     var lastRequest = Instant.origin
     /// The time when a full disk is checked for space again (rule D4).
@@ -152,7 +152,9 @@ package struct Times: Sendable {
     var next: Instant {
         min(
             min(min(election, heartbeat), min(commitNotice, formation)),
-            min(min(waiters, min(followerReads, disk)), min(min(change, leaderTransfer), min(snapshot, transfers))))
+            min(
+                min(proposalExpiry, min(followerReads, disk)),
+                min(min(change, leaderTransfer), min(snapshot, transfers))))
     }
 }
 

@@ -51,7 +51,7 @@ extension RaftEngine {
             return hasher.value
         }
         return EngineIdentity(
-            content: hasher.value, names: [hard.votedFor, leader, election.owedVote?.candidate], slots: slots)
+            content: hasher.value, names: [hard.votedFor, leader, election.deferredVote?.candidate], slots: slots)
     }
 
     private func feedState(_ hasher: inout StableHasher) {
@@ -75,8 +75,8 @@ extension RaftEngine {
         }
         hasher.combine(hasFailed)
         hasher.combine(following.verified.rawValue)
-        hasher.combine(election.owedVote?.term.rawValue ?? 0)
-        hasher.combine(election.owedVote?.round ?? 0)
+        hasher.combine(election.deferredVote?.term.rawValue ?? 0)
+        hasher.combine(election.deferredVote?.round ?? 0)
         for owed in [following.appendReply, following.heartbeatReply] {
             hasher.combine(owed != nil)
             guard let owed else { continue }
@@ -145,7 +145,7 @@ extension RaftEngine {
             hasher.combine(installing.isRestoring)
             feed(installing.write, &hasher)
         }
-        feed(snapshots.naming, &hasher)
+        feed(snapshots.recordingWrite, &hasher)
         hasher.combine(UInt64(snapshots.attempt))
         hasher.combine(snapshots.calls.count)
         for call in snapshots.calls {
@@ -167,11 +167,11 @@ extension RaftEngine {
         hasher.combine(reads.round)
         hasher.combine(reads.confirmedRound)
         hasher.combine(reads.held.count)
-        for read in reads.held { hasher.combine(read.asker.number) }
+        for read in reads.held { hasher.combine(read.requester.number) }
         for list in [reads.unconfirmed, reads.confirmed] {
             hasher.combine(list.count)
             for read in list {
-                hasher.combine(read.asker.number)
+                hasher.combine(read.requester.number)
                 hasher.combine(read.index.rawValue)
                 hasher.combine(read.round)
             }
@@ -189,10 +189,10 @@ extension RaftEngine {
 extension PendingReads {
     /// Adds the requests of a peer, with their positions among all reads.
     fileprivate func feedRequests(of peer: Member, _ hasher: inout StableHasher) {
-        for (position, asker) in (held.map(\.asker) + unconfirmed.map(\.asker)).enumerated() {
-            guard let question = asker.question, question.member == peer else { continue }
+        for (position, requester) in (held.map(\.requester) + unconfirmed.map(\.requester)).enumerated() {
+            guard let request = requester.peerRequest, request.member == peer else { continue }
             hasher.combine(position)
-            hasher.combine(question.start)
+            hasher.combine(request.start)
         }
     }
 }

@@ -43,7 +43,9 @@ extension RaftEngine {
                 followerReads.settled <= followerReads.number
                     && followerReads.number - followerReads.settled <= FollowerReads.window,
                 "outstanding ReadIndex requests are within their window (R9)")
-            if let owed = election.owedVote { try require(owed.term <= term, "a vote is owed for a later term (V5)") }
+            if let owed = election.deferredVote {
+                try require(owed.term <= term, "a vote is owed for a later term (V5)")
+            }
             if role == .candidate { try require(hard.votedFor == member, "a candidate voted for itself (V3)") }
             // A new leader may not know yet that configurations from earlier terms are committed.
             try require(

@@ -44,7 +44,8 @@ package struct EnvelopeSamples: Sendable {
             .logCorrupt(LogCorrupt(term: 9, attempt: 2, intact: id, lostSnapshot: LogIndex(number))),
             .installSnapshotReply(
                 InstallSnapshotReply(
-                    term: 9, attempt: 2, snapshot: SnapshotID(last: id, size: number, checksum: 7), outcome: .wants(3))),
+                    term: 9, attempt: 2, snapshot: SnapshotID(last: id, size: number, checksum: 7),
+                    outcome: .wants(3))),
             .installSnapshotReply(
                 InstallSnapshotReply(
                     term: 9, attempt: 2, snapshot: SnapshotID(last: id, size: 8, checksum: 7),

@@ -51,13 +51,13 @@ extension RaftEngine {
         case .transfer: times.leaderTransfer = now
         }
         // Promises depend on clocks alone, and only the safety of leases depends on them.
-        times.promiseEnds = .origin
+        times.ownPromiseExpiry = .origin
         times.abstainsUntil = .origin
         if times.lastLeaderContact != nil { times.lastLeaderContact = contact }
         for slot in progress.indices {
             peers[slot].times = Times.Peer(
                 lastHeard: contact, nextProbeAt: moment == .probe ? now : .distantFuture,
-                stalledSince: isLate ? .origin : nil, roundStart: now, advanced: now,
+                stalledSince: isLate ? .origin : nil, roundStart: now, lastProgress: now,
                 departBy: isLate ? .origin : .distantFuture)
             // No learner of a model has a fault. A later report of that is the same as a late acknowledgement.
             if !quorum.contains(slot) {

@@ -88,7 +88,7 @@ struct FollowerReadTests {
         var node = try Self.follower()
         node.step(Samples.read(1))
         node.lead()
-        #expect(node.engine.role == .leader && node.engine.reads.held.map(\.asker.number) == [1])
+        #expect(node.engine.role == .leader && node.engine.reads.held.map(\.requester.number) == [1])
         node.receive(node.matched(3, by: 2))
         // The first round began before the read was served.
         var readies: [ReadID] = []
@@ -352,7 +352,7 @@ struct FollowerReadTests {
     func oneRequestARound() throws {
         var leader = try LinearizableReadTests.leader(Self.withLearner)
         for number in 1...9 as ClosedRange<UInt64> { leader.receive(Self.readIndex(number), from: number == 9 ? 8 : 4) }
-        #expect(leader.engine.reads.unconfirmed.map(\.asker.number) == [1, 8])
+        #expect(leader.engine.reads.unconfirmed.map(\.requester.number) == [1, 8])
         for number in [1, 8] as [UInt64] {
             let effects = leader.receive(LinearizableReadTests.confirmation(leader, leader.engine.reads.round))
             #expect(effects.readIndices.map(\.number) == [number])

@@ -102,7 +102,7 @@ struct EligibilityTests {
             reply.matched = .zero
             leader.receive(.heartbeatReply(reply), from: 3)
         } else {
-            leader.engine.suspect(2)
+            leader.engine.markSuspect(2)
         }
         if fault == .fullDisk {
             leader.full(leader.engine.log.last.index, at: 3)

@@ -118,7 +118,7 @@ struct RollbackTests {
         var second = try TestEngine(seed: 2)
         try #require(first.engine.hard.startCounter == second.engine.hard.startCounter)
         #expect(first.engine.ownRun != second.engine.ownRun)
-        #expect(first.engine.question != second.engine.question)
+        #expect(first.engine.queryNonce != second.engine.queryNonce)
         first.receive(first.heartbeat(1, at: TestEngine.id(1, 1), commit: 1))
         second.receive(second.heartbeat(1, at: TestEngine.id(1, 1), commit: 1))
         let earlier = try #require(first.step(Samples.read(1)).questions.first)

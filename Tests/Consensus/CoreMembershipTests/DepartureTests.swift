@@ -242,7 +242,7 @@ struct DepartureTests {
         node.receive(.removed(Removed(configuration: TestEngine.id(1, 1))), from: 2)
         #expect(!node.engine.isRemoved && node.engine.mayCampaign)
         node.campaign(with: [])
-        let number = node.engine.question
+        let number = node.engine.queryNonce
         let told = node.receive(.removed(Removed(configuration: TestEngine.id(9, 1), answers: number)), from: 2)
         #expect(node.engine.isRemoved && node.engine.role == .follower)
         #expect(told.events.contains(.removed(by: TestEngine.id(9, 1))))
@@ -276,7 +276,7 @@ struct DepartureTests {
         var node = try TestEngine(3, commit: 1)
         let again = TestEngine.membership([1, 2], learners: [3])
         // Node 2 knows only of the removal in entry 2, and reports it before and after entry 3 has arrived.
-        let removed = Removed(configuration: TestEngine.id(2, 1), answers: node.engine.question)
+        let removed = Removed(configuration: TestEngine.id(2, 1), answers: node.engine.queryNonce)
         node.receive(.removed(removed), from: 2)
         #expect(node.engine.isRemoved)
         node.receive(

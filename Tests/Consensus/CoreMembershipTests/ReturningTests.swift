@@ -196,11 +196,11 @@ struct ReturningTests {
         let highest = Incarnation(7 << 32 | 9)
         // Without a question before it, the message only makes the node ask (N6).
         let asked = node.receive(.outdatedIncarnation(OutdatedIncarnation(highest: highest)))
-        #expect(asked.contents == [.formationQuery(FormationQuery(nonce: node.engine.question))])
+        #expect(asked.contents == [.formationQuery(FormationQuery(nonce: node.engine.queryNonce))])
         #expect(node.engine.member == former && node.writes.isEmpty)
 
         let message = Message.outdatedIncarnation(
-            OutdatedIncarnation(highest: highest, answers: node.engine.question))
+            OutdatedIncarnation(highest: highest, answers: node.engine.queryNonce))
         let question = Message.formationQuery(FormationQuery(nonce: 4))
         func updatesIdentity(_ effects: Effects) -> Bool {
             effects.orders.contains { if case .identityChanged = $0 { true } else { false } }
@@ -235,7 +235,7 @@ struct ReturningTests {
     func keepsIncarnation() throws {
         func message(to node: TestEngine) -> Message {
             .outdatedIncarnation(
-                OutdatedIncarnation(highest: Incarnation(7 << 32), answers: node.engine.question))
+                OutdatedIncarnation(highest: Incarnation(7 << 32), answers: node.engine.queryNonce))
         }
         var member = try TestEngine(3)
         var hard = member.engine.hard

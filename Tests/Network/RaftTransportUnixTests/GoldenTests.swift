@@ -63,7 +63,8 @@ struct GoldenTests {
             testDescription: "heartbeat-reply",
             message: .heartbeatReply(
                 HeartbeatReply(
-                    term: 11, attempt: 16, round: 19, hasMatch: true, accepted: 14, matched: 13, promise: 150_000_000))),
+                    term: 11, attempt: 16, round: 19, hasMatch: true, accepted: 14, matched: 13,
+                    promise: 150_000_000))),
         Sample(
             testDescription: "heartbeat-reply-disk-full",
             message: .heartbeatReply(

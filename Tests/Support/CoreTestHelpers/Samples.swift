@@ -27,7 +27,8 @@ enum Samples {
                 entries: entries)),
         .appendEntries(
             AppendEntries(
-                term: 3, attempt: 6, sequence: 7, previous: LogID(term: 2, index: 4), leaderCommit: 1, entries: .empty)),
+                term: 3, attempt: 6, sequence: 7, previous: LogID(term: 2, index: 4), leaderCommit: 1,
+                entries: .empty)),
         .appendReply(AppendReply(term: 3, attempt: 6, sequence: 7, outcome: .matched(8), promise: 0x33)),
         .appendReply(AppendReply(term: 3, attempt: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)))),
         .heartbeat(Heartbeat(term: 3, attempt: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)),
@@ -44,7 +45,8 @@ enum Samples {
         .readIndexReply(ReadIndexReply(term: 3, start: 2, number: 7, asked: Instant(nanoseconds: 0x55), index: nil)),
         .appendReply(
             AppendReply(
-                term: 3, attempt: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)), isDiskFull: true)),
+                term: 3, attempt: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)),
+                isDiskFull: true)),
         .heartbeatReply(
             HeartbeatReply(
                 term: 3, attempt: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44,

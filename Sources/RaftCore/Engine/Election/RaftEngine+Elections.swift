@@ -15,7 +15,7 @@ package struct Election: Hashable, Sendable {
     private(set) var votes: [Bool] = []
     /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
     private(set) var transferredFrom = Term.zero
-    private(set) var owedVote: PendingVote?
+    private(set) var deferredVote: PendingVote?
     /// The number of election timeouts since the last message from a leader.
     var timeouts: UInt64 = 0
     /// The number of terms that this node has entered since it last had a leader.
@@ -38,7 +38,7 @@ package struct Election: Hashable, Sendable {
     }
 
     /// Forgets the votes. A former leader's request must not count again in later elections.
-    mutating func endCampaign() {
+    mutating func discardVotes() {
         votes = []
         transferredFrom = .zero
     }
@@ -51,13 +51,13 @@ package struct Election: Hashable, Sendable {
 
     func isWon(by quorum: Quorum) -> Bool { quorum.isSatisfied { $0 < votes.count && votes[$0] } }
 
-    mutating func oweVote(to candidate: Member, for request: VoteRequest) {
-        owedVote = PendingVote(candidate: candidate, term: request.term, round: request.round)
+    mutating func deferVote(to candidate: Member, for request: VoteRequest) {
+        deferredVote = PendingVote(candidate: candidate, term: request.term, round: request.round)
     }
 
     /// Removes and returns the vote that is owed.
     @discardableResult
-    mutating func removeOwedVote() -> PendingVote? { owedVote.take() }
+    mutating func removeDeferredVote() -> PendingVote? { deferredVote.take() }
 }
 
 // Leader election (§5.2, §5.4.1), with a pre-vote (D§9.6).
@@ -134,7 +134,7 @@ extension RaftEngine {
     mutating func candidacyBecameDurable() {
         assert(!log.isHardStatePending, "votes are requested only for a durable candidacy (V2)")
         // Restart the timeout, so that the voters have all of it to answer, however slow the disk was.
-        awaitElection()
+        resetElectionDeadlineWithBackoff()
         postponeCampaignStart()
         countOwnVote()
         for peer in others {
@@ -207,13 +207,13 @@ extension RaftEngine {
         let isEligible = isUpToDate(request.last) && !withholdsVotes(from: candidate)
         if request.isPreVote {
             // A pre-vote has no side effects, so a node that cannot win disturbs nobody by asking (rule V6).
-            let isGranted = request.term > term && isEligible && !hasRecentLeader() && !isBound(by: request)
+            let isGranted = request.term > term && isEligible && !hasRecentLeader() && !promiseForbidsVote(for: request)
             reply(to: request, from: candidate, isGranted: isGranted && eligibility.grantsPreVotes)
             return
         }
         // A node that hears from its leader denies the vote and keeps its term, vote and timer (rule V9). It also keeps
         // its promise, which stays valid when the term changes (rules R4, R6).
-        if request.term > term && hasRecentLeader() && !isTransferred(request) || isBound(by: request) {
+        if request.term > term && hasRecentLeader() && !isTransferred(request) || promiseForbidsVote(for: request) {
             reply(to: request, from: candidate, isGranted: false)
             return
         }
@@ -235,10 +235,10 @@ extension RaftEngine {
         // A node that has voted for another does not campaign until its next timeout. A candidate or leader has voted
         // for itself, so it does not get here.
         change(role: .follower, leader: leader)
-        awaitElection()
-        election.oweVote(to: candidate, for: request)
+        resetElectionDeadlineWithBackoff()
+        election.deferVote(to: candidate, for: request)
         if !log.isHardStatePending {
-            sendOwedVote()
+            sendDeferredVote()
         }
     }
 
@@ -265,15 +265,16 @@ extension RaftEngine {
         return now - contact < options.electionTimeout.lowerBound
     }
 
-    mutating func sendOwedVote() {
+    mutating func sendDeferredVote() {
         assert(!log.isHardStatePending, "a vote that a crash could undo is never sent (V1)")
-        guard let owed = election.removeOwedVote() else { return }
+        guard let deferred = election.removeDeferredVote() else { return }
         // The term may have changed while the vote was being written (rules V1, V5).
-        guard owed.term == term, hard.votedFor == owed.candidate else { return }
+        guard deferred.term == term, hard.votedFor == deferred.candidate else { return }
         send(
             .voteReply(
-                VoteReply(term: term, askedTerm: owed.term, round: owed.round, isPreVote: false, isGranted: true)),
-            to: owed.candidate)
+                VoteReply(
+                    term: term, askedTerm: deferred.term, round: deferred.round, isPreVote: false, isGranted: true)),
+            to: deferred.candidate)
     }
 
     private mutating func reply(to request: VoteRequest, from candidate: Member, isGranted: Bool) {

@@ -38,7 +38,7 @@ extension RaftEngine {
             }
             return
         }
-        begin(LeaderTransfer(id: id, target: peers[slot].member, givesUp: givesUp), because: reason)
+        beginLeaderTransfer(LeaderTransfer(id: id, target: peers[slot].member, givesUp: givesUp), because: reason)
     }
 
     private func leaderTransferObstacle(to target: NodeID?) -> String? {
@@ -55,20 +55,20 @@ extension RaftEngine {
 
     /// Starts a leadership transfer because the committed configuration has this leader as a learner or not at all
     /// (rule M4).
-    mutating func transferAsNonVoter() {
+    mutating func transferLeadershipAsNonVoter() {
         guard leaderTransfer == nil else { return }
         guard let slot = successors.first else {
             becomeFollower(of: nil)
             return
         }
-        begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
+        beginLeaderTransfer(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
     }
 
     /// Whether the committed configuration has this node as no voter. Any failed transfer then ends its leadership, for
     /// a caller that retries could otherwise prolong it for ever (rule M4).
     private var hasLeftVoters: Bool { !isVoter && configurations.isSettled }
 
-    mutating func begin(_ leaderTransfer: LeaderTransfer, because reason: String? = nil) {
+    mutating func beginLeaderTransfer(_ leaderTransfer: LeaderTransfer, because reason: String? = nil) {
         self.leaderTransfer = leaderTransfer
         times.leaderTransfer = now + 4 * options.electionTimeout.upperBound
         effects.append(.trace(.transferStarted(leaderTransfer.target, reason: reason)))
@@ -93,7 +93,7 @@ extension RaftEngine {
         }
         guard hasWholeLog(slot) else { return }
         leaderTransfer?.isSent = true
-        endLease()
+        revokeLease()
         sendTimeoutNow(for: pending)
     }
 
@@ -125,7 +125,7 @@ extension RaftEngine {
 
     /// Resends TimeoutNow, because the first one may be lost. A configuration that was appended since must reach the
     /// target first (rule T1).
-    mutating func repeatTimeoutNow() {
+    mutating func resendTimeoutNow() {
         guard let leaderTransfer, leaderTransfer.isSent, let slot = peerSlot(of: leaderTransfer.target),
             hasWholeLog(slot)
         else { return }

@@ -28,7 +28,7 @@ extension RaftEngine {
     /// Resets the state that belongs to one term.
     mutating func enteredTerm() {
         following = Following(verified: commitIndex)
-        election.removeOwedVote()
+        election.removeDeferredVote()
         election.leaderlessTerms += 1
         times.lastLeaderContact = nil
     }
@@ -39,7 +39,7 @@ extension RaftEngine {
             leaveLeadership()
         }
         change(role: .follower, leader: newLeader)
-        awaitElection()
+        resetElectionDeadlineWithBackoff()
     }
 
     mutating func becomeLeader() {
@@ -50,18 +50,18 @@ extension RaftEngine {
         times.diskProbe = .distantFuture
         times.election = .distantFuture
         election.timeouts = 0
-        times.waiters = .distantFuture
+        times.proposalExpiry = .distantFuture
         // Periodic deadlines start at a random point, so that nodes on one host do not align (rule K2).
         let period = options.heartbeatInterval
         times.heartbeat = now + times.random.next(in: period / 2...period)
-        lead()
-        repeatUnansweredReads()
+        beginLeadership()
+        retryUnansweredReads()
     }
 
     /// Gives up leadership: first answers all calls that wait for it (rules R3, W2), then removes its state.
     private mutating func leaveLeadership() {
         failReads(.notLeader(nil))
-        endChange(
+        completeChange(
             .rejected(.notLeader(nil)),
             orUnknown:
                 "leadership was lost before the change was complete: the next leader completes it if it has the entry")
@@ -77,7 +77,7 @@ extension RaftEngine {
         times.commitNotice = .distantFuture
         // Removed nodes that do not know of their removal learn it from the next leader when they ask.
         effects.append(.membershipChanged)
-        times.waiters = .distantFuture
+        times.proposalExpiry = .distantFuture
         effects.append(.leadershipEnded)
     }
 
@@ -85,7 +85,7 @@ extension RaftEngine {
         if newRole != role {
             role = newRole
             if newRole == .follower || newRole == .leader {
-                election.endCampaign()
+                election.discardVotes()
             }
             effects.append(.trace(.roleChanged(newRole, term)))
         }
@@ -97,7 +97,7 @@ extension RaftEngine {
             leader = newLeader
             // A new leader serves these reads itself, at the end of `becomeLeader`.
             if role != .leader {
-                repeatUnansweredReads()
+                retryUnansweredReads()
             }
             effects.append(.trace(.leaderChanged(newLeader, term)))
             if let newLeader {

@@ -163,10 +163,10 @@ extension RaftEngine {
 
     mutating func configurationChanged() {
         alignProgress()
-        cancelTransfersIfQuarantined()
+        cancelSnapshotTransfersIfQuarantined()
         effects.append(.membershipChanged)
         if let cluster = hard.cluster, formation != nil, !membership.isEmpty {
-            endFormation(cluster)
+            completeFormation(cluster)
         }
     }
 
@@ -206,7 +206,7 @@ extension RaftEngine {
             aligned.append(peer)
         }
         leadership.progress = aligned
-        forgetTransfers()
+        cancelOrphanedSnapshotTransfers()
         for slot in membership.members.indices where membership.members[slot].promoteWhenCaughtUp {
             _ = beginCatchUp(slot)
         }

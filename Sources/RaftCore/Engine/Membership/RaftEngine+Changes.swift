@@ -113,7 +113,7 @@ extension RaftEngine {
     /// still completed (rule M3).
     mutating func cancelChange(_ id: CallID) {
         guard let pending = change, pending.id == id, !pending.hasAppended else { return }
-        endChange(.failed("the caller cancelled it"))
+        completeChange(.failed("the caller cancelled it"))
     }
 
     // MARK: Newcomers
@@ -153,11 +153,11 @@ extension RaftEngine {
             pending.unanswered.contains(where: { $0.id == sender.id })
         else { return }
         if let cluster = answer.cluster, cluster != hard.cluster {
-            endChange(.failed("node \(sender.id) already belongs to cluster \(cluster)"))
+            completeChange(.failed("node \(sender.id) already belongs to cluster \(cluster)"))
             return
         }
         if let obstacle = obstacle(toAdding: sender.id, with: answer.versions) {
-            endChange(.failed(obstacle))
+            completeChange(.failed(obstacle))
             return
         }
         leadership.change?.unanswered.removeAll { $0.id == sender.id }
@@ -171,11 +171,11 @@ extension RaftEngine {
         recheckChange()
         if let silent = pending.unanswered.first {
             guard now < times.newMembers else {
-                endChange(.failed(Self.silenceReason(silent, pending)))
+                completeChange(.failed(Self.silenceReason(silent, pending)))
                 return
             }
             askNewcomers()
-        } else if let slot = progress.indices.first(where: { isAwaited($0) && isStuck($0) }) {
+        } else if let slot = progress.indices.first(where: { isAwaited($0) && isCatchUpStalled($0) }) {
             let id = peers[slot].member.id
             let fault = eligibility(of: slot).reason(for: id).map { ", because \($0)" } ?? ""
             let reason =
@@ -204,7 +204,7 @@ extension RaftEngine {
             if change != nil || !configurations.isSettled { return }
         }
         if !isVoter {
-            transferAsNonVoter()
+            transferLeadershipAsNonVoter()
         } else if !readmitReturned(), !settleAutopilotMarks() {
             promoteCaughtUp()
             raiseVersions()
@@ -217,7 +217,7 @@ extension RaftEngine {
         if pending.goal == nil {
             // A learner that an earlier call has given up on gets the whole time again.
             for slot in progress.indices {
-                peers[slot].times.advanced = now
+                peers[slot].times.lastProgress = now
                 peers[slot].catchUp.forgetBacklog()
             }
         }
@@ -232,16 +232,16 @@ extension RaftEngine {
             leadership.change?.hasAppended = true
             append(next)
         case .wait(let learners):
-            var hasNews = false
+            var hasCaughtUp = false
             for id in learners {
                 guard let slot = membership.slot(of: id), beginCatchUp(slot) else { continue }
-                hasNews = true
+                hasCaughtUp = true
             }
-            if hasNews {
+            if hasCaughtUp {
                 advanceChange()
             }
         case .done:
-            endChange(.changed(effective))
+            completeChange(.changed(effective))
         }
     }
 
@@ -294,12 +294,12 @@ extension RaftEngine {
     private mutating func resolveGoal(of pending: PendingChange) -> Membership? {
         // The configuration may have changed while new members answered.
         if let validationError = pending.request.validationError(inEffect: effective.id) {
-            endChange(.failed(validationError))
+            completeChange(.failed(validationError))
             return nil
         }
         if pending.request.changes.contains(.raiseVersion) {
             if let obstacle = obstacle(toRaisingVersionsBy: pending.request.changes) {
-                endChange(.failed(obstacle))
+                completeChange(.failed(obstacle))
                 return nil
             }
             var goal = membership
@@ -311,7 +311,7 @@ extension RaftEngine {
                 pending.answers.last { $0.id == id }?.incarnation ?? .unknown
             }
         } catch {
-            endChange(.failed(error.description))
+            completeChange(.failed(error.description))
             return nil
         }
     }
@@ -321,21 +321,21 @@ extension RaftEngine {
     private mutating func failChange(_ reason: String) {
         guard let pending = change else { return }
         guard pending.hasAppended else {
-            endChange(.failed(reason))
+            completeChange(.failed(reason))
             return
         }
         let asked = membership.members.filter(\.promoteWhenCaughtUp).map { "node \($0.member.id)" }
         let rest = asked.isEmpty ? "" : "; \(asked.joined(separator: ", ")) will vote once caught up, unless removed"
-        endChange(.unknown(reason + rest))
+        completeChange(.unknown(reason + rest))
     }
 
     /// Fails the call with `nothingAppended` if nothing was appended for it, and as unknown otherwise.
-    mutating func endChange(_ nothingAppended: CallOutcome, orUnknown reason: String) {
+    mutating func completeChange(_ nothingAppended: CallOutcome, orUnknown reason: String) {
         guard let pending = change else { return }
-        endChange(pending.hasAppended ? .unknown(reason) : nothingAppended)
+        completeChange(pending.hasAppended ? .unknown(reason) : nothingAppended)
     }
 
-    private mutating func endChange(_ outcome: CallOutcome) {
+    private mutating func completeChange(_ outcome: CallOutcome) {
         guard let pending = change else { return }
         leadership.change = nil
         times.change = .distantFuture

@@ -55,14 +55,14 @@ extension RaftEngine {
         peers[slot].catchUp.roundEnd = log.last.index
         peers[slot].catchUp.rounds = 1
         peers[slot].times.roundStart = now
-        peers[slot].times.advanced = now
+        peers[slot].times.lastProgress = now
         return countCatchUp(slot)
     }
 
     /// Records that a learner made progress, and ends its catch-up round if it has reached the end. Returns true if it
     /// has caught up.
     mutating func countCatchUp(_ slot: Int) -> Bool {
-        peers[slot].times.advanced = now
+        peers[slot].times.lastProgress = now
         guard let end = peers[slot].catchUp.roundEnd, peers[slot].matchIndex >= end else { return false }
         // A learner that has the whole log would end the next round at once, and would have nothing more to
         // acknowledge.
@@ -88,7 +88,7 @@ extension RaftEngine {
         guard let slot = peerSlot(of: learner) else { return }
         let commitIndex = commitIndex
         if peers[slot].catchUp.recordApplied(through: index, of: commitIndex) {
-            peers[slot].times.advanced = now
+            peers[slot].times.lastProgress = now
         }
     }
 
@@ -101,9 +101,9 @@ extension RaftEngine {
 
     /// Whether an awaited learner has made no progress in storing or applying for a long time. One that has caught up
     /// also gets the time to prove that it serves.
-    func isStuck(_ slot: Int) -> Bool {
+    func isCatchUpStalled(_ slot: Int) -> Bool {
         let proof = keepsUp(slot) ? 3 * options.healthDeadline : 0
-        return now - peers[slot].times.advanced > 20 * options.electionTimeout.upperBound + proof
+        return now - peers[slot].times.lastProgress > 20 * options.electionTimeout.upperBound + proof
     }
 
     /// Whether the learner needed more than ten rounds, none of them short enough (D§4.2.1).

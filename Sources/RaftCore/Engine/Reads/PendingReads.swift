@@ -43,12 +43,12 @@ enum ReadRequester: Hashable, Sendable {
     var number: UInt64 {
         switch self {
         case .call(let id): id.rawValue
-        case .peer(let question): question.number
+        case .peer(let request): request.number
         }
     }
 
     /// The peer's request; nil for a call on this node.
-    var question: PeerReadRequest? { if case .peer(let question) = self { question } else { nil } }
+    var peerRequest: PeerReadRequest? { if case .peer(let request) = self { request } else { nil } }
 }
 
 /// A request for a read index from a peer.
@@ -63,7 +63,7 @@ struct PeerReadRequest: Hashable, Sendable {
 /// that started after its arrival confirms it (rule R1), and one round confirms all reads that wait for it.
 struct PendingReads: Hashable, Sendable {
     struct Read: Hashable, Sendable {
-        var asker: ReadRequester
+        var requester: ReadRequester
         /// The index that must be applied before the read is answered.
         var index: LogIndex
         /// The first round that confirms the read. Later rounds do too.
@@ -72,7 +72,7 @@ struct PendingReads: Hashable, Sendable {
     }
 
     struct Held: Hashable, Sendable {
-        var asker: ReadRequester
+        var requester: ReadRequester
         var kind: ReadKind
     }
 
@@ -99,10 +99,10 @@ struct PendingReads: Hashable, Sendable {
 
     /// Removes the request of a peer whose round has not started, because the answer to its next request serves both
     /// (rule R9). A request whose round is running stays: under load, none would be answered otherwise.
-    mutating func dropQuestion(of peer: Member) {
+    mutating func removeRequest(of peer: Member) {
         let started = round
-        held.removeAll { $0.asker.question?.member == peer }
-        unconfirmed.removeAll { $0.round > started && $0.asker.question?.member == peer }
+        held.removeAll { $0.requester.peerRequest?.member == peer }
+        unconfirmed.removeAll { $0.round > started && $0.requester.peerRequest?.member == peer }
     }
 
     /// Removes all reads, and returns their origins.
@@ -112,6 +112,6 @@ struct PendingReads: Hashable, Sendable {
             unconfirmed = []
             confirmed = []
         }
-        return held.map(\.asker) + (unconfirmed + confirmed).map(\.asker)
+        return held.map(\.requester) + (unconfirmed + confirmed).map(\.requester)
     }
 }

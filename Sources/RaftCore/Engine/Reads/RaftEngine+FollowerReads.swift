@@ -162,13 +162,13 @@ extension RaftEngine {
 
     /// Allows the next request twice as long as the one that was sent at `asked` has taken, up to a limit.
     private mutating func adaptTimeout(toRequestAt asked: Instant) {
-        times.question.timeout = 2 * min(now - min(asked, now), 3 * options.electionTimeout.lowerBound)
+        times.readRequest.timeout = 2 * min(now - min(asked, now), 3 * options.electionTimeout.lowerBound)
     }
 
     /// Asks the leader for one read index for all waiting reads.
     private mutating func askLeader() {
         guard let leader, followerReads.ask() else { return }
-        times.question.asked = now
+        times.readRequest.asked = now
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
         send(.readIndex(ReadIndex(term: term, start: startID, number: followerReads.number, asked: now)), to: leader)
     }
@@ -223,9 +223,9 @@ extension RaftEngine {
             }
         }
         // A retry abandons the earlier requests. On a long link, no answer would count if retries came too often.
-        if followerReads.isAsking, now - times.question.asked >= times.question.timeout {
+        if followerReads.isAsking, now - times.readRequest.asked >= times.readRequest.timeout {
             followerReads.abandonRequests()
-            adaptTimeout(toRequestAt: times.question.asked)
+            adaptTimeout(toRequestAt: times.readRequest.asked)
         }
         if let leader, !followerReads.isAsking, !(followerReads.asked.isEmpty && followerReads.waiting.isEmpty) {
             let count = followerReads.asked.count + followerReads.waiting.count
@@ -239,7 +239,7 @@ extension RaftEngine {
 
     /// Asks the new leader for the reads that the former one has not answered, or serves them if this node leads.
     /// Answers that already arrived stay valid.
-    mutating func repeatUnansweredReads() {
+    mutating func retryUnansweredReads() {
         guard !followerReads.isEmpty else { return }
         for read in followerReads.removeUnanswered() {
             if role == .leader {

@@ -12,7 +12,7 @@ extension RaftEngine {
         let peers = progress
         let own = ownSlot
         let promised = quorum.greatestReached(lowest: Instant.origin) { slot in
-            slot == own ? .distantFuture : peers[slot].promiseEnd
+            slot == own ? .distantFuture : peers[slot].promiseExpiry
         }
         return min(promised, diskDeadline)
     }
@@ -35,7 +35,7 @@ extension RaftEngine {
     }
 
     /// Revokes this leader's lease for the rest of the term, because another node was told to take over (rule R5).
-    mutating func endLease() {
+    mutating func revokeLease() {
         guard role == .leader, !isLeaseRevoked else { return }
         leadership.isLeaseRevoked = true
         effects.append(.trace(.leaseSuspended(term)))
@@ -43,8 +43,8 @@ extension RaftEngine {
 
     // MARK: Promises of peers
 
-    mutating func recordAcknowledgement(beat round: UInt64, promise: UInt64, by slot: Int) {
-        guard let sent = peers[slot].times.beat.answer(round) else { return }
+    mutating func recordAcknowledgement(heartbeat round: UInt64, promise: UInt64, by slot: Int) {
+        guard let sent = peers[slot].times.heartbeat.answer(round) else { return }
         peers[slot].times.roundTrip = now - sent
         effects.append(.roundTrip(peers[slot].member.id, nanoseconds: now - sent))
         renewPromise(of: slot, promise, sentAt: sent)

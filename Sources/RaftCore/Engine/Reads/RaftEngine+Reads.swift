@@ -25,21 +25,21 @@ extension RaftEngine {
         let held = reads.held
         leadership.reads.held = []
         for read in held {
-            serve(read.asker, read.kind)
+            serve(read.requester, read.kind)
         }
     }
 
     /// Serves a read on a leader, for a local call or for a peer.
-    mutating func serve(_ asker: ReadRequester, _ kind: ReadKind) {
+    mutating func serve(_ requester: ReadRequester, _ kind: ReadKind) {
         guard isServing else {
-            leadership.reads.held.append(PendingReads.Held(asker: asker, kind: kind))
+            leadership.reads.held.append(PendingReads.Held(requester: requester, kind: kind))
             return
         }
-        if let question = asker.question, formsQuorum(with: question.member) {
-            return answer(question, commitIndex)
+        if let request = requester.peerRequest, formsQuorum(with: request.member) {
+            return answer(request, commitIndex)
         }
         if let proof = immediateProof(of: kind) {
-            confirm(PendingReads.Read(asker: asker, index: commitIndex, round: readRound, proof: proof))
+            confirm(PendingReads.Read(requester: requester, index: commitIndex, round: readRound, proof: proof))
             releaseReads()
             return
         }
@@ -48,7 +48,7 @@ extension RaftEngine {
         // A round that is already running started before this read, so it proves nothing for it.
         let round = readRound
         let isIdle = leadership.reads.confirmedRound == round
-        let read = PendingReads.Read(asker: asker, index: commitIndex, round: round + 1, proof: proof)
+        let read = PendingReads.Read(requester: requester, index: commitIndex, round: round + 1, proof: proof)
         leadership.reads.unconfirmed.append(read)
         if isIdle {
             startReadRound()
@@ -71,9 +71,9 @@ extension RaftEngine {
     /// Returns whether this leader and `peer` are a quorum. The peer's request then shows that no later leader had been
     /// elected when it was sent. It shows nothing about a later moment, so it confirms no other read (rule R9).
     private func formsQuorum(with peer: Member) -> Bool {
-        guard let requester = peerSlot(of: peer), !peers[requester].isSuspect else { return false }
+        guard let slot = peerSlot(of: peer), !peers[slot].isSuspect else { return false }
         let own = ownSlot
-        return quorum.isSatisfied { $0 == own || $0 == requester }
+        return quorum.isSatisfied { $0 == own || $0 == slot }
     }
 
     /// Sends heartbeats with a new round number.
@@ -108,9 +108,9 @@ extension RaftEngine {
     /// Completes a confirmed read. A local call then waits for this node's state machine; a peer gets the index and
     /// waits for its own.
     private mutating func confirm(_ read: PendingReads.Read) {
-        switch read.asker {
+        switch read.requester {
         case .call: leadership.reads.confirmed.append(read)
-        case .peer(let question): answer(question, read.index)
+        case .peer(let request): answer(request, read.index)
         }
     }
 
@@ -121,7 +121,7 @@ extension RaftEngine {
         guard !leadership.reads.confirmed.isEmpty else { return }
         let visible = applySubmitted
         leadership.reads.confirmed.removeAll { read in
-            guard read.index <= visible, case .call(let id) = read.asker else { return false }
+            guard read.index <= visible, case .call(let id) = read.requester else { return false }
             effects.append(.readReady(id, read.proof))
             return true
         }
@@ -129,11 +129,11 @@ extension RaftEngine {
 
     /// Fails all reads that wait on this leader (rule R3).
     mutating func failReads(_ why: Rejection) {
-        for asker in leadership.reads.removeAll() {
-            switch asker {
+        for requester in leadership.reads.removeAll() {
+            switch requester {
             case .call(let id): effects.append(.readFailed(id, why))
             // The peer then asks the next leader.
-            case .peer(let question): answer(question, nil)
+            case .peer(let request): answer(request, nil)
             }
         }
         if hasFailed {
@@ -144,23 +144,23 @@ extension RaftEngine {
     // MARK: Answers to followers
 
     /// Handles a peer's request for a read index. Each peer has at most one request for each round of heartbeats.
-    mutating func receive(_ question: ReadIndex, from sender: Member) {
+    mutating func receive(_ request: ReadIndex, from sender: Member) {
         guard isMember(sender) else { return }
-        let asker = PeerReadRequest(
-            member: sender, start: question.start, number: question.number, asked: question.asked)
-        guard role == .leader, question.term == term else {
-            answer(asker, nil)
+        let requester = PeerReadRequest(
+            member: sender, start: request.start, number: request.number, asked: request.asked)
+        guard role == .leader, request.term == term else {
+            answer(requester, nil)
             return
         }
-        leadership.reads.dropQuestion(of: sender)
-        serve(.peer(asker), .follower)
+        leadership.reads.removeRequest(of: sender)
+        serve(.peer(requester), .follower)
     }
 
-    mutating func answer(_ question: PeerReadRequest, _ index: LogIndex?) {
+    mutating func answer(_ request: PeerReadRequest, _ index: LogIndex?) {
         send(
             .readIndexReply(
                 ReadIndexReply(
-                    term: term, start: question.start, number: question.number, asked: question.asked, index: index)),
-            to: question.member)
+                    term: term, start: request.start, number: request.number, asked: request.asked, index: index)),
+            to: request.member)
     }
 }

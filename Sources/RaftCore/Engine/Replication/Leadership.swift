@@ -43,12 +43,12 @@ extension RaftEngine {
     func peerSlot(of peer: Member) -> Int? { leadership.progress.firstIndex { $0.member == peer } }
 
     /// Returns whether a peer has answered within an election timeout.
-    func isHeard(_ slot: Int) -> Bool {
+    func isRecentlyActive(_ slot: Int) -> Bool {
         peers[slot].times.wasHeard(within: options.electionTimeout.upperBound, at: now)
     }
 
     /// Returns whether a peer answers, and counts in quorums.
-    package func isResponsive(_ slot: Int) -> Bool { !peers[slot].isSuspect && isHeard(slot) }
+    package func isResponsive(_ slot: Int) -> Bool { !peers[slot].isSuspect && isRecentlyActive(slot) }
 
     /// Returns whether a member, which may be this leader, is in touch and has proven that it stores (rule H1).
     func stores(_ slot: Int) -> Bool {
@@ -140,7 +140,7 @@ package struct Progress: Hashable, Sendable {
     package var asksForSnapshot: Bool { if case .snapshot = request { true } else { false } }
 
     /// The time, by the leader's clock, until which this peer votes for no other node.
-    var promiseEnd: Instant { isSuspect ? .origin : times.promiseEnd }
+    var promiseExpiry: Instant { isSuspect ? .origin : times.promiseExpiry }
 
     init(member: Member, nextIndex: LogIndex, attempt: UInt32 = 0) {
         self.attempt = attempt
@@ -180,7 +180,7 @@ package struct Progress: Hashable, Sendable {
     mutating func beginAttempt() {
         attempt = attempt == .max ? 1 : attempt + 1
         sequence = 0
-        times.request = Times.Followed()
+        times.request = Times.SendTimeTracker()
         mode = .probe
         isProbing = false
         isReading = false
@@ -189,7 +189,7 @@ package struct Progress: Hashable, Sendable {
     }
 
     /// Begins to send several requests at a time, because the probe has matched.
-    mutating func endProbe() {
+    mutating func beginPipelining() {
         isProbing = false
         mode = .replicate
     }

@@ -14,7 +14,7 @@ extension RaftEngine {
             recordAcknowledgement(request: reply.sequence, promise: reply.promise, by: slot)
             if !reply.isDiskFull {
                 if peers[slot].isProbing {
-                    peers[slot].endProbe()
+                    peers[slot].beginPipelining()
                 }
                 peers[slot].times.probeBackoff = 0
             }
@@ -22,10 +22,10 @@ extension RaftEngine {
             acknowledge(slot, through: index)
         case .conflict(let hint):
             if peers[slot].probesOwnMatch, peers[slot].isProbing {
-                suspect(slot)
+                markSuspect(slot)
                 return
             }
-            restart(slot, from: log.lastPossibleMatch(with: hint).next)
+            restartReplication(to: slot, from: log.lastPossibleMatch(with: hint).next)
         }
     }
 
@@ -135,7 +135,7 @@ extension RaftEngine {
             applySubmitted = target
             effects.append(.apply(through: target))
         }
-        considerBytes()
+        takeSnapshotIfLogIsLarge()
         assert(appliedIndex <= applySubmitted && applySubmitted <= commitIndex, "only committed entries are applied")
         releaseReads()
     }
@@ -147,6 +147,6 @@ extension RaftEngine {
         if health.resume(at: index) {
             effects.append(.trace(.machineResumed(index)))
         }
-        machineReached(index)
+        stateMachineReached(index)
     }
 }

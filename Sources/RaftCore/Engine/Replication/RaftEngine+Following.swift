@@ -27,17 +27,17 @@ struct Following: Hashable, Sendable {
         appendReply = nil
     }
 
-    mutating func oweReply(to request: AppendEntries) {
+    mutating func deferReply(to request: AppendEntries) {
         appendReply = Reply(attempt: request.attempt, number: request.sequence)
     }
 
-    mutating func oweReply(to heartbeat: Heartbeat, hasMatch: Bool) {
+    mutating func deferReply(to heartbeat: Heartbeat, hasMatch: Bool) {
         heartbeatReply = Reply(attempt: heartbeat.attempt, number: heartbeat.round, hasMatch: hasMatch)
     }
 
-    mutating func settleAppendReply() { appendReply = nil }
+    mutating func clearAppendReply() { appendReply = nil }
 
-    mutating func settleHeartbeatReply() { heartbeatReply = nil }
+    mutating func clearHeartbeatReply() { heartbeatReply = nil }
 }
 
 // A follower checks the entries of its leader, appends them, and replies when they are on disk (§5.3).
@@ -53,7 +53,7 @@ extension RaftEngine {
         }
         leaderCommit = request.leaderCommit
         times.lastRequest = now
-        if isUnreadable(request.previous) {
+        if buildsOnCorruptEntry(request.previous) {
             reportCorruption(to: sender, attempt: request.attempt)
             return
         }
@@ -64,16 +64,16 @@ extension RaftEngine {
             reply(to: sender, attempt: request.attempt, sequence: request.sequence, .conflict(hint: hint))
             return
         }
-        let entries = admitted(request.entries)
+        let entries = acceptablePrefix(of: request.entries)
         guard appendMissing(entries) else { return }
         let proven = max(request.previous.index, entries.isEmpty ? .zero : entries.lastIndex)
         following.verify(through: proven)
         // Entries after `proven` may be left from another leader, so the commit index must not pass it (rule C2).
         commit(upTo: min(request.leaderCommit, proven))
-        following.oweReply(to: request)
+        following.deferReply(to: request)
         // Entries that are already on disk are acknowledged at once, the others when they are written (rule L10).
-        if matchedIndex == following.verified || isStuck {
-            sendOwedReplies()
+        if matchedIndex == following.verified || isBlockedByFullDisk {
+            sendDeferredReplies()
         }
     }
 
@@ -88,7 +88,7 @@ extension RaftEngine {
         if let time = heartbeat.time, log.last.term == term {
             logClock.hear(time, in: term, at: now)
         }
-        if isUnreadable(heartbeat.previous) {
+        if buildsOnCorruptEntry(heartbeat.previous) {
             // These reports keep the leader in office, so this node must also confirm that leader's reads. It can, once
             // its term is durable, and the leader has the report and builds on no entry (rule D3).
             guard !isTermPending else { return }
@@ -103,11 +103,11 @@ extension RaftEngine {
             following.verify(through: heartbeat.previous.index)
             commit(upTo: min(heartbeat.leaderCommit, heartbeat.previous.index))
         }
-        following.oweReply(to: heartbeat, hasMatch: hasMatch)
+        following.deferReply(to: heartbeat, hasMatch: hasMatch)
         // The reply waits until a new term is durable, because it confirms that term. It never waits for entries, or a
         // slow disk would look like a lost quorum (rule L10).
         if !log.isHardStatePending {
-            sendOwedHeartbeatReply()
+            sendDeferredHeartbeatReply()
         }
     }
 
@@ -120,17 +120,17 @@ extension RaftEngine {
             adopt(senderTerm, leader: sender)
         } else if role == .leader {
             // A wrong claim must not stop the real leader (rule N6).
-            ignore("node \(sender.id) claims to lead term \(term), which this node leads")
+            ignoreMessage(because: "node \(sender.id) claims to lead term \(term), which this node leads")
             return false
         } else if role != .follower || leader != sender {
             if let leader, leader != sender {
-                ignore("nodes \(leader.id) and \(sender.id) both claim to lead term \(term)")
+                ignoreMessage(because: "nodes \(leader.id) and \(sender.id) both claim to lead term \(term)")
                 return false
             }
             becomeFollower(of: sender)
         }
         times.lastLeaderContact = now
-        bind()
+        extendPromise()
         election.timeouts = 0
         resetElectionDeadline()
         return true
@@ -166,14 +166,14 @@ extension RaftEngine {
         }
         guard position < entries.count else { return true }
         let fresh = entries.slice(from: entries.firstIndex + position)
-        guard validateTerms(of: fresh), checkMeaning(of: fresh) else { return false }
+        guard validateTerms(of: fresh), validateContent(of: fresh) else { return false }
         if log.corruption != nil, fresh.firstIndex == log.last.index.next {
             return repair(with: fresh)
         }
         let isConflict = fresh.firstIndex <= log.last.index
         if isConflict {
             guard fresh.firstIndex > max(commitIndex, hard.commitHint) else {
-                reject("the leader of term \(term) would overwrite committed entry \(fresh.firstIndex)")
+                rejectMessage(because: "the leader of term \(term) would overwrite committed entry \(fresh.firstIndex)")
                 return false
             }
             truncate(after: fresh.firstIndex.previous)
@@ -182,7 +182,7 @@ extension RaftEngine {
         if isConflict, log.corruption != nil {
             // Everything after a conflict conflicts too. It is removed only after the hard state no longer marks it as
             // uncertain.
-            endCorruption()
+            clearCorruption()
             persist(truncateAfter: cut)
             cut = nil
         }
@@ -216,28 +216,28 @@ extension RaftEngine {
     var matchedIndex: LogIndex { min(following.verified, log.flushed) }
 
     /// Sends the replies that waited for the disk.
-    mutating func sendOwedReplies() {
+    mutating func sendDeferredReplies() {
         guard !isTermPending else { return }
-        sendOwedHeartbeatReply()
-        guard let owed = following.appendReply, let leader, role == .follower else { return }
+        sendDeferredHeartbeatReply()
+        guard let deferred = following.appendReply, let leader, role == .follower else { return }
         let durable = matchedIndex
-        if durable == following.verified || isStuck {
-            following.settleAppendReply()
+        if durable == following.verified || isBlockedByFullDisk {
+            following.clearAppendReply()
         }
-        reply(to: leader, attempt: owed.attempt, sequence: owed.number, .matched(durable))
+        reply(to: leader, attempt: deferred.attempt, sequence: deferred.number, .matched(durable))
     }
 
-    private mutating func sendOwedHeartbeatReply() {
-        guard let owed = following.heartbeatReply, let leader, role == .follower else { return }
-        following.settleHeartbeatReply()
-        replyToHeartbeat(from: leader, owed)
+    private mutating func sendDeferredHeartbeatReply() {
+        guard let deferred = following.heartbeatReply, let leader, role == .follower else { return }
+        following.clearHeartbeatReply()
+        replyToHeartbeat(from: leader, deferred)
     }
 
-    private mutating func replyToHeartbeat(from sender: Member, _ owed: Following.Reply) {
+    private mutating func replyToHeartbeat(from sender: Member, _ deferred: Following.Reply) {
         var reply = HeartbeatReply(
-            term: term, attempt: owed.attempt, round: owed.number, hasMatch: owed.hasMatch,
+            term: term, attempt: deferred.attempt, round: deferred.number, hasMatch: deferred.hasMatch,
             accepted: following.verified,
-            matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
+            matched: min(following.verified, log.flushed), promise: deferred.hasMatch ? promise : 0,
             faults: faults, fitness: condition.fitness, request: requestToLeader)
         reply.space = condition.space
         send(.heartbeatReply(reply), to: sender)

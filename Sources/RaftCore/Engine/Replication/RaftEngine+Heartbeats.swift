@@ -19,16 +19,16 @@ extension RaftEngine {
         let missed = (now - times.heartbeat) / options.heartbeatInterval
         times.heartbeat = times.heartbeat + (missed + 1) * options.heartbeatInterval
         reviewLogTime()
-        endDepartures()
+        expireDepartures()
         startReadRound()
         advanceMembership()
         notifyOutdated()
-        repeatTimeoutNow()
-        transferIfUnableToServe()
+        resendTimeoutNow()
+        transferLeadershipIfUnfit()
         measureLag()
-        reviewTransfers()
+        reviewSnapshotTransfers()
         for slot in progress.indices where peers[slot].mode == .snapshot && isAwaitedByQuorum(slot) {
-            continueTransfer(to: slot)
+            continueSnapshotTransfer(to: slot)
         }
         for slot in progress.indices where now >= peers[slot].times.nextProbeAt {
             if peers[slot].isProbing {
@@ -38,7 +38,7 @@ extension RaftEngine {
                     probe(slot, withEntries: peers[slot].isDiskFull)
                 }
             } else if peers[slot].mode == .snapshot, !peers[slot].isSuspect {
-                retryTransfer(to: slot)
+                retrySnapshotTransfer(to: slot)
             }
         }
     }
@@ -47,7 +47,7 @@ extension RaftEngine {
     mutating func broadcastHeartbeat() {
         for slot in progress.indices {
             // A commit notice repeats the round, and a reply does not say which of them it answers (rule R4).
-            peers[slot].times.beat.send(readRound, at: now)
+            peers[slot].times.heartbeat.send(readRound, at: now)
             sendHeartbeat(to: slot)
         }
     }
@@ -78,27 +78,27 @@ extension RaftEngine {
         guard let slot = slotOfReply(term: reply.term, attempt: reply.attempt, from: sender) else { return }
         guard reply.hasMatch else {
             // A heartbeat builds on what the peer acknowledged in this very term, so the peer lost entries (rule L3).
-            suspect(slot)
+            markSuspect(slot)
             return
         }
-        recordAcknowledgement(beat: reply.round, promise: reply.promise, by: slot)
+        recordAcknowledgement(heartbeat: reply.round, promise: reply.promise, by: slot)
         if reply.round > peers[slot].confirmedRound, reply.round <= readRound {
             peers[slot].confirmedRound = reply.round
             confirmReads()
             if peers[slot].departure != nil {
-                endDepartures()
+                expireDepartures()
                 guard slot < progress.count, peers[slot].member == sender else { return }
             }
         }
         recordCondition(of: slot, from: reply)
         if peers[slot].isProbing, !reply.isDiskFull, reply.accepted >= peers[slot].nextIndex.previous {
             // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
-            peers[slot].endProbe()
+            peers[slot].beginPipelining()
         }
         if peers[slot].mode == .replicate {
             acknowledge(slot, through: reply.matched)
             guard let slot = peerSlot(of: sender) else { return }
-            noticeLoss(slot, accepted: reply.accepted)
+            detectLostRequests(slot, accepted: reply.accepted)
         }
         if case .snapshot(let index) = reply.request, let slot = peerSlot(of: sender) {
             provideSnapshot(through: index, to: slot)

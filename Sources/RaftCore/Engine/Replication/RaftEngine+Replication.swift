@@ -5,7 +5,7 @@ import RaftMembership
 extension RaftEngine {
     /// Starts the leadership by appending an entry of the new term, which also commits earlier entries (§8, rules C1,
     /// C8).
-    mutating func lead() {
+    mutating func beginLeadership() {
         leadership = Leadership(termStart: log.last.index.next)
         logClock.lead(term, after: log.last.term, at: now)
         alignProgress()
@@ -72,7 +72,7 @@ extension RaftEngine {
                 guard sendEntries(to: slot) else { return }
             }
             announceCommit(for: slot)
-        case .snapshot: continueTransfer(to: slot)
+        case .snapshot: continueSnapshotTransfer(to: slot)
         }
     }
 
@@ -150,7 +150,7 @@ extension RaftEngine {
     }
 
     /// Starts a new attempt that continues from `next`.
-    mutating func restart(_ slot: Int, from next: LogIndex) {
+    mutating func restartReplication(to slot: Int, from next: LogIndex) {
         peers[slot].beginAttempt()
         peers[slot].nextIndex = max(min(next, log.last.index.next), peers[slot].matchIndex.next)
         peers[slot].times.stalledSince = nil
@@ -187,10 +187,10 @@ extension RaftEngine {
         notifyIfRemoved(peer)
         notifyIfOutdated(peer)
         guard let slot = peerSlot(of: peer), peer != member else { return }
-        endTransferBackoff(of: peer)
+        resetTransferBackoff(of: peer)
         // Messages on the previous connection may be lost.
         peers[slot].times.probeBackoff = 0
-        restart(
-            slot, from: peers[slot].matchIndex > .zero ? peers[slot].matchIndex.next : log.last.index.next)
+        restartReplication(
+            to: slot, from: peers[slot].matchIndex > .zero ? peers[slot].matchIndex.next : log.last.index.next)
     }
 }

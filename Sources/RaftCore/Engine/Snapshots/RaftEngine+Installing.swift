@@ -166,7 +166,7 @@ extension RaftEngine {
             truncateAfter: isWhole ? base : nil, snapshot: snapshot, purgeThrough: snapshot.last, replacesLog: true
         )
         snapshots.installing = SnapshotState.Installing(snapshot: snapshot, write: write)
-        snapshots.naming = write
+        snapshots.recordingWrite = write
         effects.append(.trace(.snapshotInstalling(snapshot.id)))
     }
 
@@ -177,7 +177,8 @@ extension RaftEngine {
         guard snapshot.last.index <= applySubmitted else { return }
         // Purging through a position that the log does not have would remove all of it (L2).
         guard log.terms.term(at: snapshot.last.index) == snapshot.last.term else {
-            return ignore("the leader of term \(term) sent snapshot \(snapshot.last), which contradicts this log")
+            return ignoreMessage(
+                because: "the leader of term \(term) sent snapshot \(snapshot.last), which contradicts this log")
         }
         snapshots.newest = snapshot
         snapshots.isCorrupt = false
@@ -190,7 +191,7 @@ extension RaftEngine {
         }
         let write = persist(snapshot: snapshot, purgeThrough: position)
         snapshots.installing = SnapshotState.Installing(snapshot: snapshot, write: write)
-        snapshots.naming = write
+        snapshots.recordingWrite = write
         effects.append(.trace(.snapshotInstalling(snapshot.id)))
     }
 
@@ -206,14 +207,14 @@ extension RaftEngine {
     /// Acknowledges the snapshot as installed, now that the state machine has its state (rule S2).
     ///
     /// It also deletes a partial snapshot that the log has overtaken, as happens when a new leader has the entries.
-    mutating func machineReached(_ index: LogIndex) {
+    mutating func stateMachineReached(_ index: LogIndex) {
         if snapshots.hasIncoming {
-            reviewIncoming(after: index)
+            completeIncomingSnapshot(after: index)
         }
     }
 
     @inline(never)
-    private mutating func reviewIncoming(after index: LogIndex) {
+    private mutating func completeIncomingSnapshot(after index: LogIndex) {
         if let end = snapshots.receiving?.snapshot.last.index, index >= end, requestedSnapshot == nil {
             dropReceiving()
         }

@@ -14,8 +14,8 @@ extension RaftEngine {
         guard snapshots.newest != nil || transferIndex(slot) != nil else { return }
         peers[slot].beginAttempt()
         peers[slot].mode = .snapshot
-        if !canResumeTransfer(to: slot) {
-            beginTransfer(to: slot)
+        if !canResumeSnapshotTransfer(to: slot) {
+            beginSnapshotTransfer(to: slot)
         }
         if peers[slot].matchIndex == .zero {
             invite(peers[slot].member)
@@ -33,21 +33,21 @@ extension RaftEngine {
     /// Repeats an offer after a timeout, or probes a voter that has the whole body and that the quorum needs.
     ///
     /// That voter can store entries while its state machine is being restored, which may never end (rules S6, H2).
-    mutating func retryTransfer(to slot: Int) {
+    mutating func retrySnapshotTransfer(to slot: Int) {
         guard let at = transferIndex(slot), transfers[at].isBodyDelivered, isAwaitedByQuorum(slot) else {
             return offerSnapshot(to: slot)
         }
-        restart(slot, from: transfers[at].snapshot.last.index.next)
+        restartReplication(to: slot, from: transfers[at].snapshot.last.index.next)
     }
 
     /// Returns whether the peer's transfer can continue: it covers `index`, and the log has the entries that follow it.
-    func canResumeTransfer(to slot: Int, through index: LogIndex = .zero) -> Bool {
+    func canResumeSnapshotTransfer(to slot: Int, through index: LogIndex = .zero) -> Bool {
         guard let at = transferIndex(slot), transfers[at].phase != .catchingUp else { return false }
         return transfers[at].snapshot.last.index >= max(index, log.base.index)
     }
 
     /// Replaces the peer's transfer with one that covers `index`, unless none can begin now.
-    mutating func beginTransfer(to slot: Int, through index: LogIndex = .zero) {
+    mutating func beginSnapshotTransfer(to slot: Int, through index: LogIndex = .zero) {
         let peer = peers[slot].member
         leadership.transfers.removeAll { $0.member == peer }
         guard !isBackingOff(from: peer) else { return }
@@ -56,10 +56,10 @@ extension RaftEngine {
         // The established release is about to lead, and only its state is known to be right (T4).
         let isYielding = condition.fitness.runsOtherRelease && leadership.admission.obstacle == .transferring
         guard !isYielding else { return }
-        let hasFile = keepsBody && !snapshots.isCorrupt && newestSnapshot >= index
+        let hasFile = hasSnapshotFile && !snapshots.isCorrupt && newestSnapshot >= index
         if snapshots.isStored, !hasFile {
             // A view is expensive, so none is opened for a peer that is silent.
-            guard isHeard(slot), let position = appliedPosition else { return }
+            guard isRecentlyActive(slot), let position = appliedPosition else { return }
             snapshots.lastOrder += 1
             addTransfer(of: position, to: peer, streamOrder: snapshots.lastOrder, pinnedFrom: log.appendedBytes)
             effects.append(.openSnapshotStream(snapshots.lastOrder, position, for: peer.id))
@@ -113,7 +113,7 @@ extension RaftEngine {
     }
 
     /// Asks storage for the next chunk, if the window and the rate limit allow it.
-    mutating func continueTransfer(to slot: Int) {
+    mutating func continueSnapshotTransfer(to slot: Int) {
         guard let at = transferIndex(slot) else { return }
         let transfer = transfers[at]
         let chunk = UInt64(options.snapshotChunkBytes)
@@ -136,11 +136,11 @@ extension RaftEngine {
     /// so it is lifted then (rule S6).
     func isAwaitedByQuorum(_ slot: Int) -> Bool { quorum.contains(slot) && !quorum.isSatisfied(by: stores) }
 
-    mutating func transfersDeadlineReached() {
+    mutating func snapshotChunkDeadlineReached() {
         times.transfers = .distantFuture
         guard role == .leader else { return }
         for slot in progress.indices where peers[slot].mode == .snapshot {
-            continueTransfer(to: slot)
+            continueSnapshotTransfer(to: slot)
         }
     }
 
@@ -168,7 +168,7 @@ extension RaftEngine {
             }
             sendChunk(bytes, at: offset, of: transfers[at].snapshot, to: slot)
         }
-        continueTransfer(to: slot)
+        continueSnapshotTransfer(to: slot)
     }
 
     mutating func receive(_ reply: InstallSnapshotReply, from sender: Member) {
@@ -182,23 +182,23 @@ extension RaftEngine {
             if offset == 0, transfers[at].phase == .offered {
                 leadership.transfers[at].meter.starts += 1
                 guard transfers[at].meter.starts <= Self.maximumStarts else {
-                    return abortTransfer(to: slot, because: .peerStartsOver)
+                    return abortSnapshotTransfer(to: slot, because: .peerStartsOver)
                 }
             }
             if leadership.transfers[at].resume(at: offset) {
                 // Progress extends the timeout (rule S6). A learner that receives a large state is not stuck (D§4.2.1).
-                peers[slot].times.advanced = now
+                peers[slot].times.lastProgress = now
                 let size = transfers[at].snapshot.size
                 leadership.transfers[at].meter.record(offset: offset, of: size, at: now)
                 peers[slot].times.probeBackoff = 0
                 peers[slot].times.nextProbeAt = now + 4 * options.electionTimeout.upperBound
             }
-            continueTransfer(to: slot)
+            continueSnapshotTransfer(to: slot)
         case .installed(let index):
             leadership.transfers[at].phase = .catchingUp
             leadership.transfers[at].meter.lastProgress = now
             if index >= log.last.index {
-                completeTransfer(to: slot)
+                completeSnapshotTransfer(to: slot)
             }
             peers[slot].times.probeBackoff = 0
             // A peer that has halted for a repair asks for a newer snapshot next (rule C18).
@@ -207,7 +207,7 @@ extension RaftEngine {
             peers[slot].nextIndex = max(peers[slot].matchIndex.next, min(index, log.last.index).next)
             effects.append(.trace(.snapshotDelivered(sender.id, reply.snapshot)))
             acknowledge(slot, through: index)
-        case .lacksSpace(let bytes): abortTransfer(to: slot, because: .peerLacksSpace(bytes))
+        case .lacksSpace(let bytes): abortSnapshotTransfer(to: slot, because: .peerLacksSpace(bytes))
         }
     }
 }

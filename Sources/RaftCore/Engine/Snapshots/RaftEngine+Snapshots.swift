@@ -8,13 +8,13 @@ extension RaftEngine {
     @discardableResult
     mutating func takeSnapshot() -> Bool {
         // The write that names a snapshot removes all other bodies of its position.
-        if snapshots.isStored, applySubmitted == newestSnapshot, snapshots.naming != nil { return false }
+        if snapshots.isStored, applySubmitted == newestSnapshot, snapshots.recordingWrite != nil { return false }
         guard snapshots.taking == nil, !snapshots.isImpossible,
             isBetterSnapshot(at: applySubmitted, isInState: snapshots.isStored), var snapshot = appliedPosition
         else { return false }
         snapshot.isInState = snapshots.isStored
         snapshot.copiedAt = copiedAt
-        order(snapshot, bytes: log.appendedBytes)
+        orderSnapshot(snapshot, bytes: log.appendedBytes)
         return true
     }
 
@@ -30,7 +30,7 @@ extension RaftEngine {
 
     /// Orders this snapshot.
     /// - Parameter bytes: The value of `EngineLog.appendedBytes` at its position.
-    mutating func order(_ snapshot: Snapshot, bytes: UInt64) {
+    mutating func orderSnapshot(_ snapshot: Snapshot, bytes: UInt64) {
         snapshots.lastOrder += 1
         snapshots.taking = SnapshotState.Taking(order: snapshots.lastOrder, last: snapshot.last, bytes: bytes)
         effects.append(.takeSnapshot(snapshots.lastOrder, snapshot))
@@ -72,8 +72,8 @@ extension RaftEngine {
     /// A large state waits for a log of its own size, so snapshots write no more than the log does. It waits for four
     /// times its size as long as that is well below `snapshotBytes`.
     private var isLogLargeEnough: Bool {
-        let patient = min(4 * stateBytes, UInt64(options.snapshotBytes) / 4 * 3)
-        return log.appendedBytes - snapshots.bytesAtLast >= (isStateLarge ? max(stateBytes, patient) : stateBytes / 2)
+        let preferred = min(4 * stateBytes, UInt64(options.snapshotBytes) / 4 * 3)
+        return log.appendedBytes - snapshots.bytesAtLast >= (isStateLarge ? max(stateBytes, preferred) : stateBytes / 2)
     }
 
     /// The share of a small disk that the entries between two snapshots may fill (rule D14). Older entries may fill as
@@ -81,7 +81,7 @@ extension RaftEngine {
     var logShare: UInt64 { (condition.logCapacity ?? .max) / 8 }
 
     /// Takes a snapshot if enough bytes were appended since the last one.
-    mutating func considerBytes() {
+    mutating func takeSnapshotIfLogIsLarge() {
         let appended = log.appendedBytes - snapshots.bytesAtLast
         guard options.snapshotBytes > 0, appended >= min(UInt64(options.snapshotBytes), logShare) else { return }
         // Later than `isLogLargeEnough`, so that the next multiple of `snapshotEntries` usually comes first (rule S6).
@@ -94,7 +94,7 @@ extension RaftEngine {
     /// Removes what the newest snapshot covers from the log, and takes another snapshot for the rest, because the disk
     /// is full or low on space (rules D14, D15).
     /// - Parameter most: The greatest number of entries that are retained for peers which are catching up.
-    mutating func shortenLog(keepingAtMost most: Int) {
+    mutating func compactLog(keepingAtMost most: Int) {
         if snapshots.installing == nil, !snapshots.isCorrupt, let newest = snapshots.newest,
             let position = purgePosition(within: newest, retaining: 0, atMost: most)
         {
@@ -109,7 +109,7 @@ extension RaftEngine {
             options.snapshotInterval > 0 ? now + options.snapshotInterval : .distantFuture
         if snapshots.isCorrupt {
             replaceCorruptSnapshot(snapshots.taking == nil ? "no other snapshot could be taken yet" : nil)
-        } else if keepsBody {
+        } else if hasSnapshotFile {
             removeBody()
         } else if options.snapshotInterval > 0, !log.hasOnlyPulses(after: newestSnapshot, through: applySubmitted) {
             // After pulses alone, the same state would be written again and again (H5).
@@ -120,7 +120,7 @@ extension RaftEngine {
     mutating func requestSnapshot(_ id: CallID, compacts: Bool, notAfter: LogIndex?) {
         var call = SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts, notAfter: notAfter)
         if let newest = currentSnapshot {
-            var write = snapshots.naming
+            var write = snapshots.recordingWrite
             if compacts, let position = purgePosition(within: newest, retaining: 0, notAfter: notAfter) {
                 log.purge(through: position)
                 write = persist(purgeThrough: position)
@@ -201,12 +201,12 @@ extension RaftEngine {
             log.purge(through: position)
         }
         let write = persist(snapshot: snapshot, purgeThrough: position)
-        snapshots.naming = write
+        snapshots.recordingWrite = write
         for call in served {
             snapshots.calls[call].write = write
         }
         effects.append(.trace(.snapshotTaken(snapshot.id, purged: log.base.index)))
-        askSoon()
+        scheduleEarlySpaceProbe()
     }
 
     /// Returns the position up to which the log can be purged; nil if nothing can. Some entries before the snapshot are
@@ -223,7 +223,7 @@ extension RaftEngine {
         var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(max(tail, least), most))))
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
             let needed = position(of: slot)
-            let isNear = isExpected(slot) && end - needed <= min(options.logPinned, most)
+            let isNear = retainsLog(for: slot) && end - needed <= min(options.logPinned, most)
             if isNear || pinsLog(slot) {
                 index = min(index, needed)
             }
@@ -237,7 +237,7 @@ extension RaftEngine {
 
     /// Returns whether the log is retained for a peer. With an on-disk state that lasts through a restart of the peer,
     /// because the log is purged often and a transfer is expensive, unless this node is low on disk space.
-    private func isExpected(_ slot: Int) -> Bool {
+    private func retainsLog(for slot: Int) -> Bool {
         let timeouts: UInt64 = snapshots.isStored && !isLowOnSpace ? Self.restartTimeouts : 1
         return peers[slot].times.wasHeard(within: timeouts * options.electionTimeout.upperBound, at: now)
     }
@@ -255,7 +255,7 @@ extension RaftEngine {
     mutating func resumeSnapshotCalls() {
         guard !snapshots.calls.isEmpty, snapshots.taking == nil, snapshots.installing == nil else { return }
         if let newest = snapshots.newest, !snapshots.isCorrupt {
-            endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.isServed(by: newest) }
+            completeSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.isServed(by: newest) }
         }
         if snapshots.calls.contains(where: { $0.write == nil }) {
             takeSnapshot()
@@ -263,17 +263,17 @@ extension RaftEngine {
     }
 
     /// Completes the calls that wait for this write, which records a snapshot or purges the log.
-    mutating func endSnapshotCalls(of write: WriteID) {
-        if snapshots.naming == write {
-            snapshots.naming = nil
+    mutating func completeSnapshotCalls(of write: WriteID) {
+        if snapshots.recordingWrite == write {
+            snapshots.recordingWrite = nil
         }
         guard !snapshots.calls.isEmpty, let newest = snapshots.newest else { return }
-        endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.write == write }
+        completeSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.write == write }
     }
 
-    mutating func failSnapshotCalls(_ reason: String) { endSnapshotCalls(.failed(reason)) { $0.write == nil } }
+    mutating func failSnapshotCalls(_ reason: String) { completeSnapshotCalls(.failed(reason)) { $0.write == nil } }
 
-    private mutating func endSnapshotCalls(_ outcome: CallOutcome, where isEnded: (SnapshotState.Call) -> Bool) {
+    private mutating func completeSnapshotCalls(_ outcome: CallOutcome, where isEnded: (SnapshotState.Call) -> Bool) {
         for call in snapshots.calls where isEnded(call) {
             effects.append(.callEnded(call.id, outcome))
         }

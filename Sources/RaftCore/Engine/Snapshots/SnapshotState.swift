@@ -35,7 +35,7 @@ package struct SnapshotState: Hashable, Sendable {
     var neededThrough: LogIndex?
     var calls: [Call] = []
     /// The write that records the newest snapshot, while it is pending.
-    var naming: WriteID?
+    var recordingWrite: WriteID?
     /// The number of the leader's attempt that carries the snapshot (rule P3).
     var attempt: UInt32 = 0
     private let placement = FixedPlacement()

@@ -12,7 +12,7 @@ extension Driver {
     @inline(never)
     func receive(_ report: StandingReport, from sender: Member) {
         health.receive(report, from: sender, &engine, at: now)
-        if engine.knownPeers.doubts(sender), let time = health.proofOfStoring(by: sender, at: now) {
+        if engine.knownPeers.isRolledBack(sender), let time = health.proofOfStoring(by: sender, at: now) {
             step(.peerStores(sender, reportedAfter: time))
         }
         if engine.change != nil, !engine.membership.isVoter(sender) {

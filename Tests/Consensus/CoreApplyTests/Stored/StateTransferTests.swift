@@ -309,7 +309,7 @@ struct StateTransferTests {
         for isIntact in [false, true] {
             #expect(stream(answerHeartbeat(of: &node, as: 2, .snapshot(through: 12))) == nil)
             _ = answerHeartbeat(of: &node, as: 3, isIntact ? nil : .snapshot(through: 12))
-            node.engine.transferIfUnableToServe()
+            node.engine.transferLeadershipIfUnfit()
             #expect(node.engine.leaderTransfer?.target == (isIntact ? TestEngine.member(3) : nil))
         }
     }
@@ -346,9 +346,9 @@ struct StateTransferTests {
     @Test("A partial snapshot is deleted when the log has overtaken it (S6)")
     func overtaken() throws {
         var (node, _) = try follower(offered: 6, isCorrupt: false)
-        node.engine.machineReached(5)
+        node.engine.stateMachineReached(5)
         #expect(node.engine.snapshots.receiving != nil)
-        node.engine.machineReached(6)
+        node.engine.stateMachineReached(6)
         #expect(node.engine.snapshots.receiving == nil)
     }
 

@@ -158,7 +158,7 @@ struct DriverMarkTests {
         append(2, after: LogID(term: 1, index: 1), commit: 2)
         append(3, after: LogID(term: 2, index: 2), commit: 3)
         let notice = OutdatedIncarnation(
-            highest: TestEngine.member(1).incarnation, answers: bench.engine.question, acknowledged: 9)
+            highest: TestEngine.member(1).incarnation, answers: bench.engine.queryNonce, acknowledged: 9)
         bench.receive(.outdatedIncarnation(notice))
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac && bench.engine.hard.commitHint == 2)

@@ -21,7 +21,7 @@ extension RaftEngine {
     ///
     /// Each vote waits for a disk. If that takes longer than the timeout, every election is overtaken by the next one.
     /// A pre-vote needs no disk and disturbs nobody, so one that fails is retried without backoff (rule V18).
-    mutating func awaitElection() {
+    mutating func resetElectionDeadlineWithBackoff() {
         resetElectionDeadline()
         guard election.backoff > 1 else { return }
         let extra = (election.backoff - 1) * times.random.next(in: options.electionTimeout)

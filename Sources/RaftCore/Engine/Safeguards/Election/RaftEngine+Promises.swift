@@ -8,8 +8,8 @@ extension RaftEngine {
     var promise: UInt64 { min(options.promise, hard.largestPromise) }
 
     /// Renews this voter's promise, because a message from the leader arrived.
-    mutating func bind() {
-        times.promiseEnds = max(times.promiseEnds, now + promise)
+    mutating func extendPromise() {
+        times.ownPromiseExpiry = max(times.ownPromiseExpiry, now + promise)
         election.promiseTerm = term
     }
 
@@ -22,7 +22,7 @@ extension RaftEngine {
     }
 
     /// Lowers the recorded largest promise once all promises from before the start have expired.
-    mutating func forgetOldPromises() {
+    mutating func expireOldPromises() {
         if hard.largestPromise > options.promise, now >= times.abstainsUntil {
             hard.largestPromise = options.promise
         }
@@ -37,9 +37,9 @@ extension RaftEngine {
 
     /// Whether a promise forbids this vote. The promise stays valid in later terms, because any message can raise the
     /// term. It is released when the leader that received it, or a later one, transfers leadership (rule R5).
-    func isBound(by request: VoteRequest) -> Bool {
+    func promiseForbidsVote(for request: VoteRequest) -> Bool {
         if isAbstaining() { return true }
-        guard now < times.promiseEnds else { return false }
+        guard now < times.ownPromiseExpiry else { return false }
         let isReleased =
             request.transferredFrom != .zero && election.promiseTerm <= request.transferredFrom
             && request.term == request.transferredFrom.next

@@ -47,7 +47,7 @@ extension RaftEngine {
     /// entries, even if that node's reply to the pre-vote comes late (rule M10).
     mutating func withdrawIfVetoed(by reply: VoteReply, from voter: Member) {
         if reply.lacksCommittedEntries, membership.isVoter(voter), election.campaign &- reply.round <= 1 {
-            election.endCampaign()
+            election.discardVotes()
         }
     }
 }

@@ -29,6 +29,6 @@ extension RaftEngine {
         effects.append(.trace(.stateSpaceChanged(isLowOnSpace: isLowOnSpace)))
         guard isLowOnSpace else { return }
         // Few entries come from now on, so the next snapshot may be far away.
-        shortenLog(keepingAtMost: options.logPinned)
+        compactLog(keepingAtMost: options.logPinned)
     }
 }

@@ -3,7 +3,7 @@ import RaftMembership
 // A log with entries that cannot be read (rule D3). The node reports them to its leader, which resends them.
 extension RaftEngine {
     /// Whether the leader's request builds on an entry that is corrupt on this node.
-    func isUnreadable(_ previous: LogID) -> Bool {
+    func buildsOnCorruptEntry(_ previous: LogID) -> Bool {
         guard let corruption = log.corruption else { return false }
         return previous.index > log.last.index || corruption.lostSnapshot > .zero
     }
@@ -25,7 +25,7 @@ extension RaftEngine {
         guard let tail = log.corruption else { return false }
         let conflict = tail.conflict(with: fresh)
         if let conflict, conflict <= hard.commitHint {
-            reject("the leader of term \(term) would overwrite committed entry \(conflict)")
+            rejectMessage(because: "the leader of term \(term) would overwrite committed entry \(conflict)")
             return false
         }
         let before = log.last.index
@@ -35,7 +35,7 @@ extension RaftEngine {
         if let conflict {
             let kept = min(conflict.previous, tail.lastIndex)
             effects.append(.trace(.truncated(after: kept, lost: tail.lastIndex - kept)))
-            endCorruption()
+            clearCorruption()
             // Entries that match replace the corrupt ones, because these may have been acknowledged. The same write
             // removes the conflicting entries behind them. The remaining new entries are a separate write, because a
             // full disk may reject it (rule D4).
@@ -47,7 +47,7 @@ extension RaftEngine {
                 persist(entries: fresh.slice(from: kept.next))
             }
         } else {
-            keep(tail, behind: fresh.id(at: fresh.count - 1))
+            retain(tail, behind: fresh.id(at: fresh.count - 1))
             // These are separate writes: a full disk has reserved space for repairs, but may reject the entries behind
             // them (rule D4).
             persist(repairs: fresh.prefix(through: tail.lastIndex))
@@ -64,17 +64,17 @@ extension RaftEngine {
     /// this if they may have followed an entry other than `last`: after a restart, the two parts would otherwise form a
     /// log that no leader ever had. Entries that were uncertain before stay uncertain, because there may be another
     /// such place behind them.
-    private mutating func keep(_ tail: CorruptTail, behind last: LogID) {
+    private mutating func retain(_ tail: CorruptTail, behind last: LogID) {
         let followedIt = tail.term(at: last.index) == last.term
         log.repair(through: last.index)
-        guard let tail = log.corruption, !tail.isEmpty else { return endCorruption() }
+        guard let tail = log.corruption, !tail.isEmpty else { return clearCorruption() }
         let isInDoubt = !followedIt && tail.isInDoubt(behind: last)
         if hard.provenThrough > .zero || isInDoubt {
             hard.provenThrough = last.index
         }
     }
 
-    mutating func endCorruption() {
+    mutating func clearCorruption() {
         guard log.corruption != nil else { return }
         log.dropCorruption()
         hard.provenThrough = .zero
@@ -91,10 +91,10 @@ extension RaftEngine {
             tail.nextTerm(after: position.index) ?? position.term >= position.term,
             position.index <= log.last.index || position.term >= log.last.term
         else {
-            endCorruption()
+            clearCorruption()
             return true
         }
-        keep(tail, behind: position)
+        retain(tail, behind: position)
         return false
     }
 
@@ -125,6 +125,6 @@ extension RaftEngine {
             offerSnapshot(to: slot)
             return
         }
-        restart(slot, from: log.lastPossibleMatch(with: message.intact).next)
+        restartReplication(to: slot, from: log.lastPossibleMatch(with: message.intact).next)
     }
 }

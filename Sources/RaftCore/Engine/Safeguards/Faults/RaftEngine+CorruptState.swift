@@ -50,9 +50,9 @@ extension RaftEngine {
             return appendNoOp()
         }
         guard appliedIndex >= index else { return }
-        if !canResumeTransfer(to: slot, through: index) {
+        if !canResumeSnapshotTransfer(to: slot, through: index) {
             guard now >= peers[slot].times.nextProbeAt else { return }
-            beginTransfer(to: slot, through: index)
+            beginSnapshotTransfer(to: slot, through: index)
             backOff(slot)
         }
         offerRequestedSnapshot(to: slot)

@@ -16,26 +16,26 @@ extension RaftEngine {
         }
         if health.logSpace.recordRejection(of: ids) {
             effects.append(.trace(.diskFilled(reason)))
-            shortenLog(keepingAtMost: options.logRetained)
+            compactLog(keepingAtMost: options.logRetained)
             if role == .leader {
                 // Other nodes may commit these proposals, but it is unknown when this node can apply them.
-                times.waiters = min(times.waiters, now + 4 * options.electionTimeout.upperBound)
+                times.proposalExpiry = min(times.proposalExpiry, now + 4 * options.electionTimeout.upperBound)
             }
         }
-        askLater()
+        scheduleSpaceProbe()
         // Tell the leader how much is durable, and that no more will be for now.
-        sendOwedReplies()
-        transferIfUnableToServe()
+        sendDeferredReplies()
+        transferLeadershipIfUnfit()
     }
 
     /// Schedules an early check for free space, because the log was compacted.
-    mutating func askSoon() {
+    mutating func scheduleEarlySpaceProbe() {
         guard logSpace.isFull else { return }
         times.diskBackoff = 0
-        askLater()
+        scheduleSpaceProbe()
     }
 
-    private mutating func askLater() {
+    private mutating func scheduleSpaceProbe() {
         let shortest = options.electionTimeout.upperBound
         times.diskBackoff = max(shortest, min(2 * times.diskBackoff, Self.longestBackoff))
         times.disk = now + times.diskBackoff
@@ -45,13 +45,13 @@ extension RaftEngine {
         times.disk = .distantFuture
         guard logSpace.isFull else { return }
         // The last snapshot may have failed, or have begun before the last entries were applied (rule D14).
-        shortenLog(keepingAtMost: options.logRetained)
+        compactLog(keepingAtMost: options.logRetained)
         effects.append(.probeDisk(bytes: log.rejectedBytes))
     }
 
     mutating func diskProbed(_ hasSpace: Bool) {
         guard logSpace.isFull, logSpace.retried == nil else { return }
-        guard hasSpace else { return askLater() }
+        guard hasSpace else { return scheduleSpaceProbe() }
         guard let first = log.firstRejected else {
             // No rejected entry is left, because a new leader's log replaced them.
             handleSpaceFreed()
@@ -71,7 +71,7 @@ extension RaftEngine {
         health.logSpace.recover()
         times.disk = .distantFuture
         if role == .leader {
-            times.waiters = .distantFuture
+            times.proposalExpiry = .distantFuture
         }
         effects.append(.trace(.diskFreed))
     }
@@ -90,11 +90,11 @@ extension RaftEngine {
     // MARK: Followers
 
     /// Whether no further entries will become durable for now, so that an answer need not wait for them.
-    var isStuck: Bool { logSpace.isFull && !log.isWritingEntries }
+    var isBlockedByFullDisk: Bool { logSpace.isFull && !log.isWritingEntries }
 
     /// Returns the entries that this node can accept from a leader. If its disk is full, these are the entries that the
     /// log already has, and all entries up to the last no-op or configuration, for which some space is reserved.
-    func admitted(_ entries: EntryBatch) -> EntryBatch {
+    func acceptablePrefix(of entries: EntryBatch) -> EntryBatch {
         guard logSpace.isFull, !entries.isEmpty else { return entries }
         for position in (0..<entries.count).reversed() {
             let id = entries.id(at: position)
@@ -125,7 +125,7 @@ extension RaftEngine {
             peers[slot].times.nextProbeAt = now + options.electionTimeout.upperBound
         } else if peers[slot].isProbing {
             peers[slot].times.probeBackoff = 0
-            restart(slot, from: next)
+            restartReplication(to: slot, from: next)
         }
     }
 }

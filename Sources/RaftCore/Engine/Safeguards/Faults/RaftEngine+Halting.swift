@@ -9,9 +9,9 @@ extension RaftEngine {
         snapshots.neededThrough = nil
         effects.append(.trace(.machineHalted(halt)))
         // If the state machine does not restore an installed snapshot, the node continues with the log after it.
-        machineReached(halt.index)
+        stateMachineReached(halt.index)
         failSnapshotCalls(Self.noSnapshot(since: halt))
-        transferIfUnableToServe()
+        transferLeadershipIfUnfit()
     }
 
     /// Returns the error for calls that ask for a snapshot, which a halted state machine does not give.
@@ -28,11 +28,11 @@ extension RaftEngine {
     /// The successor must have reported that its state machine works. Otherwise halted nodes would pass leadership to
     /// each other for ever. It must also have all committed entries. This node leads until then, because elections
     /// would interrupt the snapshot that the successor may be receiving.
-    mutating func transferIfUnableToServe() {
+    mutating func transferLeadershipIfUnfit() {
         guard role == .leader, leaderTransfer == nil, let slot = servingSuccessor, hasReported(slot),
             peers[slot].matchIndex >= commitIndex
         else { return }
-        begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
+        beginLeaderTransfer(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
     }
 
     /// Whether this leader cannot serve clients, and expects to transfer leadership within an election timeout.

@@ -6,10 +6,10 @@ import RaftMembership
 extension RaftEngine {
     /// The smallest jump of the term that is considered impossible. No cluster raises its term so far while one of its
     /// members is away (rule V15).
-    private static let longestLeap: UInt64 = 1 << 40
+    private static let implausibleTermJump: UInt64 = 1 << 40
 
     /// Returns whether to process a message, by its sender, its addressee and the state of this node.
-    mutating func listens(to envelope: Envelope) -> Bool {
+    mutating func accepts(_ envelope: Envelope) -> Bool {
         // A message for an earlier incarnation of this node does not concern it (rule M10).
         guard envelope.to == member || (envelope.to.id == member.id && envelope.to.incarnation == .unknown) else {
             return false
@@ -37,27 +37,29 @@ extension RaftEngine {
     /// Returns whether a message has a term that its sender cannot have reached. One wrong number could use up all
     /// terms.
     private mutating func hasImplausibleTerm(_ message: Message, from sender: Member) -> Bool {
-        guard let theirs = message.term, theirs > term, theirs.rawValue - term.rawValue >= Self.longestLeap else {
+        guard let theirs = message.term, theirs > term, theirs.rawValue - term.rawValue >= Self.implausibleTermJump
+        else {
             return false
         }
-        ignore(
-            "ignored a message from node \(sender.id) with the impossible term \(theirs); this node is in term \(term)")
+        ignoreMessage(
+            because: "ignored a message from node \(sender.id) with the impossible term \(theirs); "
+                + "this node is in term \(term)")
         return true
     }
 
     /// The number of this node's queries about itself, which the answers echo.
-    var question: UInt64 { max(1, member.incarnation.rawValue &+ startID) }
+    var queryNonce: UInt64 { max(1, member.incarnation.rawValue &+ startID) }
 
     /// Asks nodes which cluster they belong to, and whether this node belongs to it. The incarnation of the nodes does
     /// not matter: the transport asks at their addresses if it knows them.
-    mutating func ask(_ peers: [NodeID]) {
+    mutating func queryMembership(from peers: [NodeID]) {
         for id in peers {
-            send(.formationQuery(FormationQuery(nonce: question)), to: Member(id: id, incarnation: .unknown))
+            send(.formationQuery(FormationQuery(nonce: queryNonce)), to: Member(id: id, incarnation: .unknown))
         }
     }
 
     /// Reports a message that cannot be correct and is therefore ignored. The same report is not repeated.
-    mutating func ignore(_ reason: String) {
+    mutating func ignoreMessage(because reason: String) {
         if health.recordIgnored(reason) {
             effects.append(.trace(.protocolViolation(reason)))
         }
@@ -65,11 +67,11 @@ extension RaftEngine {
 
     /// Handles a message that no correct leader sends. If the leader is a member, something is broken, and this node
     /// stops. Otherwise the message is ignored.
-    mutating func reject(_ reason: String) {
+    mutating func rejectMessage(because reason: String) {
         if let leader, isMember(leader) {
             fail(because: reason)
         } else {
-            ignore(reason)
+            ignoreMessage(because: reason)
         }
     }
 
@@ -77,7 +79,9 @@ extension RaftEngine {
     /// concern this node's log, so this node stops.
     mutating func receivedUnreadable(from peer: NodeID, in theirs: Term, reason: String) {
         guard theirs == term, leader?.id == peer, role != .leader else {
-            ignore("node \(peer), which is not the leader, sent a message that this release cannot read: \(reason)")
+            ignoreMessage(
+                because:
+                    "node \(peer), which is not the leader, sent a message that this release cannot read: \(reason)")
             return
         }
         fail(because: "node \(peer) runs a newer release: \(reason)")
@@ -92,7 +96,8 @@ extension RaftEngine {
             return false
         }
         guard fresh.term(at: 0) >= (log.terms.term(at: fresh.firstIndex.previous) ?? log.base.term) else {
-            reject("the leader of term \(term) sent entry \(fresh.firstIndex) with a term below the one before")
+            rejectMessage(
+                because: "the leader of term \(term) sent entry \(fresh.firstIndex) with a term below the one before")
             return false
         }
         return true
@@ -100,29 +105,29 @@ extension RaftEngine {
 
     /// Checks entries before anything of them is written. Rejects an entry of a kind or with extensions that this
     /// release does not know (rule L13), and a configuration that is invalid or belongs to another cluster.
-    mutating func checkMeaning(of batch: EntryBatch) -> Bool {
+    mutating func validateContent(of batch: EntryBatch) -> Bool {
         if batch.isPlain { return true }
         for position in 0..<batch.count {
             let kind = batch.kind(at: position)
             guard kind.isKnown else {
-                reject(
-                    "entry \(batch.id(at: position)) is of kind \(kind.rawValue), which only a newer release "
+                rejectMessage(
+                    because: "entry \(batch.id(at: position)) is of kind \(kind.rawValue), which only a newer release "
                         + "knows; upgrade this node")
                 return false
             }
             do {
                 try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
             } catch {
-                reject("entry \(batch.id(at: position)) cannot be applied: \(error)")
+                rejectMessage(because: "entry \(batch.id(at: position)) cannot be applied: \(error)")
                 return false
             }
             guard kind == .configuration else { continue }
             do {
                 let payload = try batch.withPayload(at: position) { try MembershipCodec.decode($0) }
                 guard payload.cluster != hard.cluster else { continue }
-                reject("entry \(batch.id(at: position)) belongs to cluster \(payload.cluster)")
+                rejectMessage(because: "entry \(batch.id(at: position)) belongs to cluster \(payload.cluster)")
             } catch {
-                reject("the configuration in entry \(batch.id(at: position)) \(error)")
+                rejectMessage(because: "the configuration in entry \(batch.id(at: position)) \(error)")
             }
             return false
         }

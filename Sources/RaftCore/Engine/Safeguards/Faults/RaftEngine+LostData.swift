@@ -12,10 +12,10 @@ extension RaftEngine {
     // MARK: Peers that were rolled back (rule M10)
 
     mutating func recordRollback(of peer: Member, evidence: String) {
-        if !knownPeers.doubts(peer) {
+        if !knownPeers.isRolledBack(peer) {
             effects.append(.trace(.peerRolledBack(peer.id, evidence: evidence)))
         }
-        knownPeers.beginDoubt(about: peer, at: times.now)
+        knownPeers.recordRollback(of: peer, at: times.now)
     }
 
     /// Returns whether this node neither grants a vote to a peer nor counts its vote.
@@ -24,16 +24,16 @@ extension RaftEngine {
     /// the voters without doubt are no quorum, nobody could be elected to give it these entries again. Only a voter
     /// outside a joint configuration can know that: for any other node, the cluster may have changed without it.
     package func withholdsVotes(from peer: Member) -> Bool {
-        guard knownPeers.doubts(peer) else { return false }
+        guard knownPeers.isRolledBack(peer) else { return false }
         return !isVoter || membership.isJoint
-            || quorum.isSatisfied { !knownPeers.doubts(membership.members[$0].member) }
+            || quorum.isSatisfied { !knownPeers.isRolledBack(membership.members[$0].member) }
     }
 
     // MARK: Suspects (rule L3)
 
     /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an
     /// earlier state, or its log is corrupt (rules L3, M10).
-    mutating func suspect(_ slot: Int) {
+    mutating func markSuspect(_ slot: Int) {
         effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
         peers[slot].isSuspect = true
         // Replies that the peer sent before its loss must not clear the suspicion.
@@ -62,7 +62,7 @@ extension RaftEngine {
             reply.attempt == peers[slot].attempt, reply.matched >= peers[slot].matchIndex
         else { return }
         peers[slot].isSuspect = false
-        restart(slot, from: peers[slot].matchIndex.next)
+        restartReplication(to: slot, from: peers[slot].matchIndex.next)
     }
 
     // MARK: Members that return
@@ -134,7 +134,7 @@ extension RaftEngine {
     mutating func notifyIfOutdated(_ peer: Member, answering number: UInt64 = 0) -> Bool {
         // If the recorded member still answers, `peer` is a different node that was started with the same id.
         guard role == .leader, let highest = highestIncarnation(above: peer),
-            !progress.indices.contains(where: { peers[$0].member.id == peer.id && isHeard($0) })
+            !progress.indices.contains(where: { peers[$0].member.id == peer.id && isRecentlyActive($0) })
         else { return false }
         send(.outdatedIncarnation(OutdatedIncarnation(highest: highest, answers: number)), to: peer)
         return true
@@ -155,8 +155,8 @@ extension RaftEngine {
         let evidence = evidenceOfRollback(in: message, from: sender)
         // The votes and acknowledgements of a member count, so it keeps its incarnation without evidence.
         guard evidence != nil || !wasMember && message.acknowledged == .zero else { return }
-        let isAnswer = message.answers == question || message.answers > 0 && message.answers == formation?.nonce
-        guard isAnswer else { return ask([sender.id]) }
+        let isAnswer = message.answers == queryNonce || message.answers > 0 && message.answers == formation?.nonce
+        guard isAnswer else { return queryMembership(from: [sender.id]) }
         // Calls and reads of this process belong to the member, so a member needs a restart.
         if let evidence, wasMember || leader != nil {
             effects.append(.giveUpIncarnation(evidence, above: message.highest))

@@ -45,7 +45,7 @@ extension RaftEngine {
     }
 
     /// Cancels the transfers of this node's state, because it was found wrong.
-    mutating func cancelTransfersIfQuarantined() {
+    mutating func cancelSnapshotTransfersIfQuarantined() {
         guard isQuarantined else { return }
         leadership.transfers.removeAll { $0.phase != .catchingUp }
         // A peer that needed the snapshot only for its state can still get entries.

@@ -11,7 +11,7 @@ extension RaftEngine {
         if mustStepDownForDisk {
             stepDownForDiskStall()
         } else {
-            waitForDisk()
+            scheduleStallTimeout()
         }
     }
 
@@ -73,16 +73,16 @@ extension RaftEngine {
 
     /// Keeps the leadership while the disk stalls and no quorum does better. Waiting calls fail with an unknown outcome
     /// after some time (rules D5, W1).
-    private mutating func waitForDisk() {
-        guard times.waiters == .distantFuture, indexStoredByOthers <= log.flushed else { return }
-        times.waiters = now + 4 * options.diskStall
+    private mutating func scheduleStallTimeout() {
+        guard times.proposalExpiry == .distantFuture, indexStoredByOthers <= log.flushed else { return }
+        times.proposalExpiry = now + 4 * options.diskStall
         effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: true)))
     }
 
     /// Lets callers wait without a time limit again, once no write is late.
-    mutating func endWaitForDisk() {
+    mutating func cancelStallTimeout() {
         if !logSpace.isFull, !isDiskStalled() {
-            times.waiters = .distantFuture
+            times.proposalExpiry = .distantFuture
         }
     }
 
@@ -94,7 +94,7 @@ extension RaftEngine {
     private mutating func stepDownForDiskStall() {
         effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: false)))
         if let slot = successors.first(where: { peers[$0].matchIndex == log.last.index }) {
-            endLease()
+            revokeLease()
             send(.timeoutNow(TimeoutNow(term: term, last: log.last)), to: peers[slot].member)
         }
         becomeFollower(of: nil)

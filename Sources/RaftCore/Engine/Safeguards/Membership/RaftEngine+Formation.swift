@@ -27,7 +27,7 @@ extension RaftEngine {
         effects.append(.membershipChanged)
         scheduleQueries()
         for survivor in namesakes {
-            meet(survivor)
+            handleNamesake(survivor)
         }
         if formation?.isInitiator == true {
             askMembers()
@@ -68,8 +68,8 @@ extension RaftEngine {
     }
 
     /// Concludes the formation, and completes the calls that wait for it with `outcome`.
-    private mutating func endFormation(with outcome: CallOutcome) {
-        for id in joining.endFormation() {
+    private mutating func completeFormation(with outcome: CallOutcome) {
+        for id in joining.completeFormation() {
             effects.append(.callEnded(id, outcome))
         }
         times.formation = .distantFuture
@@ -143,7 +143,7 @@ extension RaftEngine {
         _ answer: FormationAnswer, from sender: Member
     ) {
         newcomerAnswered(answer, from: sender)
-        if let cluster = answer.cluster, answer.nonce == question, mayBeAdopted(by: sender) {
+        if let cluster = answer.cluster, answer.nonce == queryNonce, mayBeAdopted(by: sender) {
             if joining.mayJoin(cluster) {
                 join(cluster)
             }
@@ -154,11 +154,11 @@ extension RaftEngine {
         else { return }
         joining.discardAnswer(of: sender.id)
         if isRestorePending {
-            return peerOfRestoreAnswered(answer, from: sender)
+            return recordAnswerToRestore(answer, from: sender)
         }
         guard isPristine else { return }
         if let survivor = answer.survivor {
-            return meet(survivor)
+            return handleNamesake(survivor)
         }
         if answer.cluster != nil, !formation.isInitiator {
             // Some members may have joined the new cluster already, and will soon ask this node to join too. If that
@@ -181,7 +181,7 @@ extension RaftEngine {
 
     /// Records the answer of a node that a restored node is to add. The restore is never abandoned: it waits until an
     /// operator has removed the obstacle.
-    private mutating func peerOfRestoreAnswered(_ answer: FormationAnswer, from sender: Member) {
+    private mutating func recordAnswerToRestore(_ answer: FormationAnswer, from sender: Member) {
         joining.recordSurvivor(answer.survivor, reportedBy: sender.id)
         guard answer.cluster ?? hard.cluster == hard.cluster, answer.survivor == nil, !answer.isListening else {
             return
@@ -205,14 +205,14 @@ extension RaftEngine {
             if hard.cluster != nil {
                 effects.append(.trace(.namesakeFound(namesake)))
             }
-            meet(namesake)
+            handleNamesake(namesake)
         }
         formIfAllAnswered()
     }
 
     /// Reacts to a node that shows that a cluster of this name exists. A founder abandons its bootstrap, so that the
     /// cluster can adopt it.
-    private mutating func meet(_ survivor: Namesake) {
+    private mutating func handleNamesake(_ survivor: Namesake) {
         guard let formation, formation.forming == nil else { return }
         // A founder that waits for the initiator meets the other founders when they have joined the new cluster.
         guard isPristine, formation.isInitiator || !formation.names(survivor.member.id) else { return }
@@ -278,7 +278,7 @@ extension RaftEngine {
         effects.append(.trace(.clusterFormed(cluster)))
         effects.append(.trace(.configurationAdopted(effective.id, membership)))
         effects.append(.membershipChanged)
-        endFormation(with: .formed(cluster))
+        completeFormation(with: .formed(cluster))
         times.election = now
     }
 
@@ -288,7 +288,7 @@ extension RaftEngine {
         // The message is valid only for the member that answered that it has no data, and only while that is true.
         guard addressee == member, mayBeAdopted(by: sender) else { return }
         // Any node that connects can send this message, so only the answer to a question is trusted (rule N6).
-        ask([sender.id])
+        queryMembership(from: [sender.id])
     }
 
     /// Whether this node may join the cluster of `sender`. A node that waits for a cluster to be formed joins only the
@@ -315,14 +315,14 @@ extension RaftEngine {
 
     /// Completes the formation on a waiting member when it receives a configuration. This may be a later one than the
     /// first, with other members.
-    mutating func endFormation(_ cluster: ClusterID) {
+    mutating func completeFormation(_ cluster: ClusterID) {
         guard let formation, formation.forming == nil else { return }
-        endFormation(with: .formed(cluster))
+        completeFormation(with: .formed(cluster))
     }
 
     private mutating func rejectFormation(_ reason: String) {
         effects.append(.trace(.formationRejected(reason)))
-        endFormation(with: .failed(reason))
+        completeFormation(with: .failed(reason))
         effects.append(.membershipChanged)
     }
 

@@ -34,7 +34,7 @@ extension RaftEngine {
     }
 
     /// Removes the progress of removed nodes that know of their removal, or that did not confirm it in time (rule M6).
-    mutating func endDepartures() {
+    mutating func expireDepartures() {
         var hasChanged = false
         for slot in progress.indices.reversed() {
             guard let departure = peers[slot].departure else { continue }
@@ -52,13 +52,13 @@ extension RaftEngine {
             hasChanged = true
         }
         if hasChanged {
-            forgetTransfers()
+            cancelOrphanedSnapshotTransfers()
             effects.append(.membershipChanged)
         }
     }
 
     /// Cancels the snapshot transfers to nodes that the leader no longer communicates with.
-    mutating func forgetTransfers() {
+    mutating func cancelOrphanedSnapshotTransfers() {
         let known = progress.map(\.member)
         leadership.transfers.removeAll { !known.contains($0.member) }
         leadership.transferBackoffs.removeAll { !known.contains($0.member) }
@@ -80,12 +80,12 @@ extension RaftEngine {
     mutating func receive(_ message: Removed, from sender: Member) {
         let named = configurations.last(naming: member)?.id ?? configurations.lastNamed
         guard !isRemoved, named > .zero, message.configuration.index > named.index else { return }
-        let isAnswer = message.answers == question || (message.answers == election.campaign && election.campaign > 0)
+        let isAnswer = message.answers == queryNonce || (message.answers == election.campaign && election.campaign > 0)
         guard isAnswer else {
             // The sender's information may be old, so ask all members (rule N6). An answer that comes too late is
             // repeated at the next campaign.
             if message.answers == 0 {
-                ask([sender.id] + others.map(\.id).filter { $0 != sender.id })
+                queryMembership(from: [sender.id] + others.map(\.id).filter { $0 != sender.id })
             }
             return
         }

@@ -20,7 +20,7 @@ struct KnownPeers: Hashable, Sendable {
 
     private struct Rollback: Hashable, Sendable {
         let incarnation: Incarnation
-        let noticed: Instant
+        let detected: Instant
     }
 
     init(ownVersions: Versions) { self.ownVersions = ownVersions }
@@ -52,15 +52,15 @@ struct KnownPeers: Hashable, Sendable {
     }
 
     /// Returns whether a peer was rolled back, and has not proven since that it stores.
-    func doubts(_ peer: Member) -> Bool { rollbacks[peer.id]?.incarnation == peer.incarnation }
+    func isRolledBack(_ peer: Member) -> Bool { rollbacks[peer.id]?.incarnation == peer.incarnation }
 
-    mutating func beginDoubt(about peer: Member, at now: Instant) {
-        rollbacks[peer.id] = Rollback(incarnation: peer.incarnation, noticed: now)
+    mutating func recordRollback(of peer: Member, at now: Instant) {
+        rollbacks[peer.id] = Rollback(incarnation: peer.incarnation, detected: now)
     }
 
     /// Ends the doubt about a peer, unless its proof is so old that it may come from the run before the rollback.
-    mutating func endDoubt(about peer: Member, raisedBefore proof: Instant) {
-        guard doubts(peer), let rollback = rollbacks[peer.id], rollback.noticed < proof else { return }
+    mutating func clearRollback(of peer: Member, detectedBefore proof: Instant) {
+        guard isRolledBack(peer), let rollback = rollbacks[peer.id], rollback.detected < proof else { return }
         rollbacks[peer.id] = nil
     }
 }

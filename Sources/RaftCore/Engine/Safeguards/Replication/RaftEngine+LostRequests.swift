@@ -5,7 +5,7 @@ import RaftMembership
 extension RaftEngine {
     /// Finds out whether requests were lost. A slow disk does not look like a loss, because the accepted index rises as
     /// soon as a request arrives.
-    mutating func noticeLoss(_ slot: Int, accepted: LogIndex) {
+    mutating func detectLostRequests(_ slot: Int, accepted: LogIndex) {
         let isWaiting = accepted < peers[slot].nextIndex.previous
         if accepted > peers[slot].acceptedIndex || !isWaiting {
             peers[slot].acceptedIndex = max(accepted, peers[slot].acceptedIndex)
@@ -24,7 +24,7 @@ extension RaftEngine {
         // The entries may only be slow, and retransmissions would congest a slow link further. An empty request follows
         // them instead. If they were lost, the peer answers it with a conflict (rule P9).
         if peers[slot].nextIndex.previous < log.base.index {
-            return restart(slot, from: accepted.next)
+            return restartReplication(to: slot, from: accepted.next)
         }
         sendRequest(.empty, to: slot)
     }

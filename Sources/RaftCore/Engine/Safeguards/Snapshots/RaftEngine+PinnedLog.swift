@@ -29,14 +29,14 @@ extension RaftEngine {
     }
 
     /// Completes or aborts transfers. A leader calls this with each heartbeat.
-    mutating func reviewTransfers() {
+    mutating func reviewSnapshotTransfers() {
         guard !transfers.isEmpty || !leadership.transferBackoffs.isEmpty else { return }
         for slot in progress.indices {
             let getsEntries = peers[slot].mode == .replicate && !peers[slot].asksForSnapshot
             if let at = transferIndex(slot) {
                 review(at, to: slot, getsEntries: getsEntries)
             } else if getsEntries, peers[slot].matchIndex >= newestSnapshot {
-                completeTransfer(to: slot)
+                completeSnapshotTransfer(to: slot)
             }
         }
     }
@@ -48,22 +48,22 @@ extension RaftEngine {
         if getsEntries, match >= transfers[at].snapshot.last.index {
             leadership.transfers[at].phase = .catchingUp
         }
-        if transfers[at].phase == .opening, isHeard(slot) {
+        if transfers[at].phase == .opening, isRecentlyActive(slot) {
             leadership.transfers[at].meter.lastProgress = now
             // A learner that waits for the leader is not stuck (D§4.2.1).
-            peers[slot].times.advanced = now
+            peers[slot].times.lastProgress = now
         }
         var meter = transfers[at].meter
         if transfers[at].phase == .catchingUp, meter.hasCaughtUp(match, with: log, shortRound: timeout, at: now) {
-            return completeTransfer(to: slot)
+            return completeSnapshotTransfer(to: slot)
         }
         leadership.transfers[at].meter = meter
         if now - meter.lastProgress > Self.restartTimeouts * timeout {
-            abortTransfer(to: slot, because: .stalled)
+            abortSnapshotTransfer(to: slot, because: .stalled)
         } else if position(of: slot) < log.base.index {
-            abortTransfer(to: slot, because: .logTooLong)
+            abortSnapshotTransfer(to: slot, because: .logTooLong)
         } else if position(of: slot) < newestSnapshot, isTooLarge(pinned: log.appendedBytes - meter.pinnedFrom) {
-            abortTransfer(to: slot, because: .logTooLong)
+            abortSnapshotTransfer(to: slot, because: .logTooLong)
             takeSnapshot()
         }
     }
@@ -78,7 +78,7 @@ extension RaftEngine {
     }
 
     /// Releases the log, and forgets earlier attempts.
-    mutating func completeTransfer(to slot: Int) {
+    mutating func completeSnapshotTransfer(to slot: Int) {
         let peer = peers[slot].member
         leadership.transfers.removeAll { $0.member == peer }
         leadership.transferBackoffs.removeAll { $0.member == peer }
@@ -90,11 +90,11 @@ extension RaftEngine {
         guard let transfer = transfers.first(where: { $0.streamOrder == order }), transfer.phase != .catchingUp,
             let slot = peerSlot(of: transfer.member)
         else { return }
-        abortTransfer(to: slot, because: .streamFailed(error))
+        abortSnapshotTransfer(to: slot, because: .streamFailed(error))
     }
 
     /// Releases the view and the log of a transfer, and doubles the wait before the next one.
-    mutating func abortTransfer(to slot: Int, because reason: AbortReason) {
+    mutating func abortSnapshotTransfer(to slot: Int, because reason: AbortReason) {
         guard let at = transferIndex(slot) else { return }
         let transfer = leadership.transfers.remove(at: at)
         let peer = transfer.member
@@ -109,7 +109,7 @@ extension RaftEngine {
         peers[slot].times.nextProbeAt = now + delay
         // A peer that needs only the state gets entries meanwhile (rules C17, C18).
         if peers[slot].matchIndex > .zero, peers[slot].matchIndex >= log.base.index {
-            restart(slot, from: peers[slot].matchIndex.next)
+            restartReplication(to: slot, from: peers[slot].matchIndex.next)
         }
     }
 
@@ -157,7 +157,7 @@ extension RaftEngine {
     }
 
     /// Allows the next transfer at once, because the peer may have been restarted with a larger disk.
-    mutating func endTransferBackoff(of peer: Member) {
+    mutating func resetTransferBackoff(of peer: Member) {
         guard let at = leadership.transferBackoffs.firstIndex(where: { $0.member == peer }) else { return }
         leadership.transferBackoffs[at].retryAt = now
     }

@@ -4,18 +4,18 @@ import RaftMembership
 // useless once it is installed. A snapshot that names the state replaces it.
 extension RaftEngine {
     /// Whether the newest snapshot of an on-disk state has a body.
-    var keepsBody: Bool { snapshots.isStored && snapshots.newest?.size ?? 0 > 0 }
+    var hasSnapshotFile: Bool { snapshots.isStored && snapshots.newest?.size ?? 0 > 0 }
 
     /// Sets the time for the next attempt of `removeBody`.
     mutating func scheduleRemovalOfBody() {
-        if keepsBody {
+        if hasSnapshotFile {
             times.snapshot = min(times.snapshot, now + 16 * options.electionTimeout.upperBound)
         }
     }
 
     /// Replaces the body with a snapshot that names the state. That syncs the state first (rule C14).
     mutating func removeBody() {
-        guard keepsBody else { return }
+        guard hasSnapshotFile else { return }
         if halt?.isTemporary == true {
             removeBodyWhileHalted()
         } else {
@@ -27,11 +27,11 @@ extension RaftEngine {
     /// Replaces the body at its own position. It may take the very space that the state machine waits for (rule C13).
     private mutating func removeBodyWhileHalted() {
         guard var snapshot = snapshots.newest, snapshot.size > 0, appliedIndex >= snapshot.last.index,
-            snapshots.taking == nil, snapshots.installing == nil, snapshots.naming == nil
+            snapshots.taking == nil, snapshots.installing == nil, snapshots.recordingWrite == nil
         else { return }
         snapshot.size = 0
         snapshot.checksum = 0
         snapshot.isInState = true
-        order(snapshot, bytes: snapshots.bytesAtLast)
+        orderSnapshot(snapshot, bytes: snapshots.bytesAtLast)
     }
 }

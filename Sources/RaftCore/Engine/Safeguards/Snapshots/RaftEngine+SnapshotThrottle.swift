@@ -32,7 +32,7 @@ extension RaftEngine {
         let isAwaited =
             role == .leader
             && progress.indices.contains { slot in
-                peers[slot].member != member && isHeard(slot)
+                peers[slot].member != member && isRecentlyActive(slot)
                     && (peers[slot].mode == .snapshot || peers[slot].matchIndex == .zero)
             }
         return isAwaited ? .awaited : .routine
