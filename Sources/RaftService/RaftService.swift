@@ -13,7 +13,7 @@ package import Synchronization
 /// Put it before the services that use the node. A `ServiceGroup` stops the last service first, so they can finish
 /// their requests. The service shuts the node down when it stops, so it runs only once. See <doc:WithoutSettings>.
 public final class RaftService<Machine: StateMachine>: Service {
-    let raft: Raft<Machine>
+    package let raft: Raft<Machine>
     /// The server for remote clients. A node without an address needs it too: other members relay requests to it.
     package let clients: ClientServer
     package let supervisor: SupervisorRunner

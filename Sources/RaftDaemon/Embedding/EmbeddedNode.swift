@@ -82,7 +82,7 @@ public final class EmbeddedNode<Machine: StateMachine>: Sendable {
     public func reload() async throws -> (applied: [String], deferred: [String]) {
         let outcome: DaemonNode.Reload? = await withCheckedContinuation { continuation in
             reloads.async { [node, loadSettings] in
-                continuation.resume(returning: node.threads.hasEnded ? nil : node.reload(from: loadSettings))
+                continuation.resume(returning: node.isShutDown ? nil : node.reload(from: loadSettings))
             }
         }
         guard let outcome else { throw DaemonError(.failed, "settings not reloaded: node \(id) has stopped") }

@@ -86,15 +86,16 @@ struct ConfiguredGateway: Sendable {
     /// Returns the options of the gateway's server. Records a notice if the process may not open enough descriptors.
     /// - Parameter context: The context of the gateway's module.
     func serverOptions(
-        for raft: Raft<AnyStateMachine>, _ context: ModuleContext, inherited: [RaftAddress: CInt]
+        for raft: Raft<AnyStateMachine>, _ context: ModuleContext, meters: GatewayMeters, certificates: Certificates?,
+        inherited: [RaftAddress: CInt]
     ) throws -> GatewayServer.Options {
         let budget = DescriptorBudget(for: context.configuration)
         var options = GatewayServer.Options(name: name, addresses: try listen.map { try RaftAddress($0) })
         options.inherited = inherited
         options.threads = threads
-        if let meters = context.meters { options.meters = meters }
+        options.meters = meters
         options.roles = roles
-        options.listener.sockets.certificates = context.gatewayCertificates[name] ?? context.certificates
+        options.listener.sockets.certificates = certificates
         options.listener.sockets.clientCertificates = clientCertificates
         options.listener.sockets.allowInsecureTCP = allowInsecureTCP
         options.listener.sockets.maximumConnections = budget.clients(

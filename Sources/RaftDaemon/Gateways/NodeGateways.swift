@@ -1,5 +1,6 @@
 import RaftClient
 import RaftCore
+import RaftNetwork
 import RaftPlatform
 import RaftService
 import RaftTracing
@@ -12,28 +13,36 @@ struct NodeGateways: Sendable {
     private var meters: [(meters: GatewayMeters, hasListener: Bool)] = []
 
     /// Makes the gateways of the settings, and opens their sockets. Their clients wait until the services run.
-    /// - Parameter inherited: The sockets that the service manager has opened, by the name of their gateway.
+    /// - Parameters:
+    ///   - certificates: The certificates of the gateways that have their own, by the name of their gateway.
+    ///   - inherited: The sockets that the service manager has opened, by the name of their gateway.
     /// - Throws: The error of a module, or `TransportError`. Call `stopListening` then.
     mutating func open(
-        for raft: Raft<AnyStateMachine>, _ context: ModuleContext, registry: ModuleRegistry, clients: ClientServer,
-        inherited: [String: [RaftAddress: CInt]]
+        for service: RaftService<AnyStateMachine>, _ nodeContext: ModuleContext, registry: ModuleRegistry,
+        discoverer: Discoverer?, certificates: [String: Certificates], inherited: [String: [RaftAddress: CInt]]
     ) async throws {
-        for name in context.configuration.gateways {
-            var context = context.scoped(to: .gateway, name)
-            let own = GatewayMeters(of: name, tracer: context.tracer)
-            context.meters = own
-            meters.append((own, context.gateway != nil))
+        let raft = service.raft
+        let clients = service.clients
+        for name in nodeContext.configuration.gateways {
+            let tracer = nodeContext.tracer.scoped(to: RaftModule.Kind.gateway.section)
+            let ownMeters = GatewayMeters(of: name, tracer: tracer)
             let availability = GatewayAvailability(name: name)
-            context.availability = availability
-            context.gatewayRelay = GatewayRelay { [tracer = context.tracer] body, role, leader throws(RaftError) in
+            let relay = GatewayRelay { body, role, leader throws(RaftError) in
                 let request = GatewayRequest(gateway: name, role: role, body: body)
                 return try await clients.relay(request, to: leader, trace: tracer.currentTrace)
             }
+            let parts = ModuleContext.GatewayParts(
+                meters: ownMeters, availability: availability, relay: relay, metrics: service.metrics,
+                supervisor: service.supervisor, discoverer: discoverer)
+            let context = nodeContext.scoped(toGateway: name, with: parts)
+            meters.append((ownMeters, context.gateway != nil))
             switch try registry.gateway(name).make {
             case .service(let make): services.append((availability, try make(context, raft)))
             case .gateway(let make):
                 guard let settings = context.gateway else { preconditionFailure("the registry has read the settings") }
-                let options = try settings.serverOptions(for: raft, context, inherited: inherited[name] ?? [:])
+                let options = try settings.serverOptions(
+                    for: raft, context, meters: ownMeters, certificates: certificates[name] ?? context.certificates,
+                    inherited: inherited[name] ?? [:])
                 let gateway = try make(context, raft)
                 if let gateway = gateway as? any MonitoredGateway { monitored.append(gateway) }
                 if let gateway = gateway as? any RelayingGateway {

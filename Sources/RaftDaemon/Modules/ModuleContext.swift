@@ -9,39 +9,41 @@ public import RaftTracing
 /// Each function that reads a setting throws a one-line error that names the setting, when it has no value and no
 /// default, or when the module did not declare it with this type.
 public struct ModuleContext: Sendable {
+    /// The parts of a running node that only the context of a gateway has.
+    struct GatewayParts: Sendable {
+        let meters: GatewayMeters
+        let availability: GatewayAvailability
+        let relay: GatewayRelay
+        let metrics: NodeMetrics
+        let supervisor: SupervisorRunner
+        /// The discovery of the node; nil if it has none.
+        let discoverer: Discoverer?
+    }
+
     /// Records the module's events. Silent while settings are only checked, and for trace sinks. That of a span
     /// exporter records no spans, and keeps the level with which the node started.
-    public internal(set) var tracer: RaftTracer
+    public private(set) var tracer: RaftTracer
     /// The sockets on which a service manager already listens for this node, by address. A transport accepts the
     /// connections of such a socket instead of opening its own.
-    public internal(set) var inheritedSockets: [RaftAddress: Int32] = [:]
-    /// The relay to the same gateway on the leader. For modules other than gateways, it rejects every request.
-    public internal(set) var gatewayRelay = GatewayRelay { _, _, _ throws(RaftError) in
-        throw RaftError(.notSupported, "only the gateway of a running node can relay requests", outcome: .rejected)
-    }
+    public let inheritedSockets: [RaftAddress: Int32]
     /// The certificates of this node, for connections over TCP. Nil while settings are only checked.
-    package internal(set) var certificates: Certificates?
-    /// The certificates of the gateways that have their own, by the name of the gateway.
-    var gatewayCertificates: [String: Certificates] = [:]
-    /// The meters of this gateway; nil for other modules, and while settings are only checked.
-    var meters: GatewayMeters?
-    /// The metrics of the node; nil for modules other than gateways.
-    var metrics: NodeMetrics?
-    /// The supervisor of the node; nil for modules other than gateways.
-    var supervisor: SupervisorRunner?
-    /// The discovery of the node; nil without one, and for modules other than gateways.
-    var discoverer: Discoverer?
+    package let certificates: Certificates?
     package let configuration: NodeSettings
-    /// The decision whether this gateway is open; nil for other modules.
-    var availability: GatewayAvailability?
+    /// The parts for a gateway; nil for other modules, and while settings are only checked.
+    private var gatewayParts: GatewayParts?
     /// The section with the module's settings, such as `storage.file`.
     private var section: String { module.map { "\($0.kind.section).\($0.name)" } ?? "" }
     /// The module that gets this context; nil before it is scoped to one.
     private var module: (kind: RaftModule.Kind, name: String)?
 
-    package init(configuration: NodeSettings, tracer: RaftTracer = .silent) {
+    package init(
+        configuration: NodeSettings, tracer: RaftTracer = .silent, certificates: Certificates? = nil,
+        inheritedSockets: [RaftAddress: Int32] = [:]
+    ) {
         self.configuration = configuration
         self.tracer = tracer
+        self.certificates = certificates
+        self.inheritedSockets = inheritedSockets
     }
 
     /// Returns the context of one module, with its own settings and its own trace level.
@@ -50,6 +52,13 @@ public struct ModuleContext: Sendable {
         scoped.module = (kind, name)
         scoped.tracer = tracer.scoped(to: kind.section)
         return scoped
+    }
+
+    /// Returns the context of a gateway on a running node.
+    func scoped(toGateway name: String, with parts: GatewayParts) -> ModuleContext {
+        var context = scoped(to: .gateway, name)
+        context.gatewayParts = parts
+        return context
     }
 
     /// The name of the daemon, such as `raftd`.
@@ -72,30 +81,37 @@ public struct ModuleContext: Sendable {
         guard let gateway else { return [] }
         return AdvertisedAddresses.forClients(
             given: (try? list("advertise")) ?? [], listening: gateway.listen,
-            members: configuration.advertise + [discoverer?.ownAddress].compactMap { $0 }
+            members: configuration.advertise + [gatewayParts?.discoverer?.ownAddress].compactMap { $0 }
         ).compactMap { try? RaftAddress($0) }
     }
+    /// The relay to the same gateway on the leader. For modules other than gateways, it rejects every request.
+    public var gatewayRelay: GatewayRelay {
+        if let gatewayParts { return gatewayParts.relay }
+        return GatewayRelay { _, _, _ throws(RaftError) in
+            throw RaftError(.notSupported, "only the gateway of a running node can relay requests", outcome: .rejected)
+        }
+    }
     /// The meter for the calls of a gateway with its own sockets. Other gateways use ``GatewayClient/meter``.
-    public var gatewayMeter: GatewayMeter { meters?.meter(on: nil) ?? GatewayMeter() }
+    public var gatewayMeter: GatewayMeter { gatewayParts?.meters.meter(on: nil) ?? GatewayMeter() }
     /// Whether clients reach this gateway with TLS at its TCP addresses; false for other modules.
     public var gatewayUsesTLS: Bool { gateway?.usesTLS ?? false }
     /// Whether this gateway should accept calls now. False if the node is removed, or cannot serve while another one
     /// can.
     ///
     /// The daemon closes a ``Gateway`` itself. A service with its own sockets must reject calls, and close its streams.
-    public var gatewayIsOpen: Bool { availability?.isOpen ?? true }
+    public var gatewayIsOpen: Bool { gatewayParts?.availability.isOpen ?? true }
     /// Whether the node passes `/readyz`: the answer for a gateway's own health check.
     ///
     /// Unlike ``gatewayIsOpen``, it is also false if no other member serves. Always false for other modules.
-    public var nodeIsReady: Bool { supervisor?.readiness.isPassing ?? false }
+    public var nodeIsReady: Bool { gatewayParts?.supervisor.readiness.isPassing ?? false }
     /// The highest index that another member has applied, as of about a second ago.
     ///
     /// With it, a gateway can tell whether a request waits for this node or for the whole cluster. Zero if no other
     /// member answers, and for other modules.
-    public var highestPeerAppliedIndex: LogIndex { availability?.highestPeerAppliedIndex ?? .zero }
+    public var highestPeerAppliedIndex: LogIndex { gatewayParts?.availability.highestPeerAppliedIndex ?? .zero }
 
     /// Returns all metrics of the node in Prometheus' text format; empty for modules other than gateways.
-    public func metricsText() async -> String { await metrics?.texts.get() ?? "" }
+    public func metricsText() async -> String { await gatewayParts?.metrics.texts.get() ?? "" }
 
     /// Returns the directory of this node's data (`node.data`).
     /// - Throws: An error that names the setting, when it is not given.

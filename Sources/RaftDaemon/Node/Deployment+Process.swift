@@ -11,8 +11,7 @@ import Foundation
 
 extension Deployment {
     /// Finds out how this process runs.
-    init(_ context: ModuleContext, _ registry: ModuleRegistry) {
-        let configuration = context.configuration
+    init(_ configuration: NodeSettings, _ registry: ModuleRegistry, hasCertificates: Bool) {
         if registry.isEmbedded {
             // Advice must not name the commands of a daemon.
             self.init(of: configuration.id, .embedded)
@@ -25,7 +24,7 @@ extension Deployment {
         }
         page = AdvertisedAddresses.page(
             listening: configuration.metricsListen, members: configuration.advertise,
-            hasTLS: context.certificates != nil && !configuration.metricsAllowInsecureTCP)
+            hasTLS: hasCertificates && !configuration.metricsAllowInsecureTCP)
     }
 
     /// Finds the manager of a process, and its unit or pod.
