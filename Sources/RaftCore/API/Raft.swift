@@ -90,7 +90,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
 
     /// Starts taking part in the cluster. Call this once the transport listens.
     package func begin() {
-        driver.begin()
+        driver.start()
         tracer.notice(.nodeStarted, "node \(host.node) of cluster \(host.clusterName) runs")
     }
 

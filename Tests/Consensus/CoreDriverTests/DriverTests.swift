@@ -138,10 +138,10 @@ struct DriverTests {
                         output: output)
                 })
         }
-        for (share, count) in [(Mailbox.Share.part, 3), (.all, 2), (.nothing, 0)] {
+        for (result, count) in [(Mailbox.DrainResult.partial, 3), (.complete, 2), (.empty, 0)] {
             var contents = Mailbox.Contents()
             let found = mailbox.drain(into: &contents)
-            #expect(found == share && contents.proposals.count == count)
+            #expect(found == result && contents.proposals.count == count)
         }
     }
 

@@ -53,7 +53,7 @@ final class DriverBench {
         driver = Driver(machine, engine, on: host, guards: StateMachineGuards(crashes: crashes), tracer: tracer) {
             [failures] in failures.append(.failure($0))
         }
-        driver.begin()
+        driver.start()
         settle()
     }
 

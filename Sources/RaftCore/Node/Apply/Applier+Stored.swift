@@ -183,7 +183,7 @@ extension Applier {
         }
         state.waitsFor = .endOfPause
         state.held = [.apply(through: index, entries: [], waiters: waiters)]
-        report(.applyLater(delay, "\(cause)"))
+        report(.retryApply(delay, "\(cause)"))
     }
 
     /// Halts the state machine, and has `resumeAfterHalt` called after `delay` nanoseconds.
@@ -195,7 +195,7 @@ extension Applier {
                 cause: isFull ? .diskFull : .other)
         }
         state.condition = .halted
-        report(.applyLater(delay, "\(cause)"))
+        report(.retryApply(delay, "\(cause)"))
     }
 
     /// Returns the requests that a state machine retries after `haltTemporarily`.

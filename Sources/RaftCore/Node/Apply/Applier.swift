@@ -310,12 +310,12 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         guard !isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
         // By now the driver knows of the halt. Its error names the leader.
         let isExempt = read.acceptsHalt && isHaltedTemporarily
-        guard isExempt || state.condition != .halted else { return report(.unproven(read)) }
+        guard isExempt || state.condition != .halted else { return report(.readReturned(read)) }
         // Take the state first, and then check the clock again (rule R4).
         let seen = machine
         switch gate?.verdict(on: proof) ?? .holds {
         case .holds: if let stored { stored.run(read, on: seen, proof) } else { read.end(withOwn: seen, proof) }
-        case .needsQuorum: report(.unproven(read))
+        case .needsQuorum: report(.readReturned(read))
         case .tooStale(let age): read.fail(.tooStale(age: age))
         }
     }

@@ -57,11 +57,11 @@ extension Applier {
     /// Returns the proposal for the state machine's timer if it is due at `time`. Otherwise it reports the outcome.
     func timerProposal(at time: UInt64, in term: Term) -> Proposal? {
         guard state.condition == .working, let timer = machine.nextTimer, timer.nanoseconds <= time else {
-            report(.timerEnded(TimerOutcome()))
+            report(.timerCompleted(TimerOutcome()))
             return nil
         }
         let end = { @Sendable [report, deadline = timer.nanoseconds] (error: RaftError?) in
-            report(.timerEnded(TimerOutcome(deadline: deadline, error: error)))
+            report(.timerCompleted(TimerOutcome(deadline: deadline, error: error)))
         }
         do {
             let payload = try Machine.payload(of: timer.command)

@@ -26,28 +26,28 @@ extension Driver {
                 observer.written(since: engine.times.writes.first?.submitted, at: now)
                 for id in ids { step(.persisted(id)) }
             case .failure(let failure): throw failure
-            case .peer(let news): if let input = try host.handle(news, engine, at: now) { step(input) }
-            case .call(let id, let call): if calls.admit(call, as: id) { begin(call.input(id)) }
+            case .peer(let report): if let input = try host.handle(report, engine, at: now) { step(input) }
+            case .call(let id, let call): if calls.admit(call, as: id) { startCall(call.input(id)) }
             case .callFailed(let id, let reason): calls.end(id, with: .failed(reason), engine, at: now)
             case .apply(let request): applyQueue.submit(request, &engine)
-            case .applyLater(let delay, _): applyQueue.resume(after: delay, on: host)
+            case .retryApply(let delay, _): applyQueue.resume(after: delay, on: host)
             case .entryMissing(let index): try snapshots.expectCover(of: index, engine)
             case .laterRunFound(let run):
                 if phase == .running, run.member == engine.member {
-                    laterRun = (run, engine.leaderCommit)
+                    rollbackEvidence = (run, engine.leaderCommit)
                     stopIfRolledBack()
                 }
-            case .unproven(let read):
+            case .readReturned(let read):
                 // A read of any age may have been admitted before the halt was known.
-                let mayRepeat = read.kind == .anyAge && !read.acceptsHalt && calls.isReadableWhileHalted(&engine)
-                if let input = calls.admit(read, as: mayRepeat ? .anyAge : .linearizable, &engine, at: now) {
+                let mayRetry = read.kind == .anyAge && !read.acceptsHalt && calls.isReadableWhileHalted(&engine)
+                if let input = calls.admit(read, as: mayRetry ? .anyAge : .linearizable, &engine, at: now) {
                     step(input)
                 }
             case .measureDisk: if engine.snapshots.isStored { applyQueue.checkDiskSpace(&engine) }
             case .backupView(let request):
                 guard phase == .running else { return mail.reject() }
                 if let request = request.admitted(by: engine) { applyQueue.submit(.backupView(request), &engine) }
-            case .timerEnded(let outcome):
+            case .timerCompleted(let outcome):
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
             case .writeLock(let mail): lock.handle(mail, &engine, at: now)
             case .logTime(let completion):
@@ -77,7 +77,7 @@ extension Driver {
     }
 
     /// Gives the input of a call to the engine, unless a part must check something first.
-    private func begin(_ input: Input) {
+    private func startCall(_ input: Input) {
         switch input {
         case .bootstrapRequested(_, let members) where host.addresses.configured.isEmpty:
             host.use(Dictionary(members.map { ($0.id, $0.addresses) }) { first, _ in first }, engine, at: now)
@@ -102,8 +102,8 @@ extension Driver {
             // Send these first: one may be for a member that the new configuration does not contain.
             sendMessages()
             host.membershipChanged(engine, at: now)
-            followAudit()
-            followSkips()
+            updateQuarantine()
+            updateSkipOrders()
             health.requestReview()
         case .identityChanged: host.transport.updateIdentity(identity)
 
@@ -131,9 +131,9 @@ extension Driver {
         case .readReady(let id, let proof):
             if lock.isActive { lock.confirmationEnded(id, rejection: nil) }
             calls.confirmRead(id, by: proof, &engine, at: now)
-        case .readFailed(let id, let why):
-            if lock.isActive { lock.confirmationEnded(id, rejection: why) }
-            if let input = calls.rejectRead(id, because: why, &engine, at: now) { step(input) }
+        case .readFailed(let id, let reason):
+            if lock.isActive { lock.confirmationEnded(id, rejection: reason) }
+            if let input = calls.rejectRead(id, because: reason, &engine, at: now) { step(input) }
         case .callEnded(AddressRepair.call, _): mailbox.post(.peer(.addressesRecorded))
         case .callEnded(let id, let outcome): calls.end(id, with: outcome, engine, at: now)
 
@@ -141,7 +141,7 @@ extension Driver {
             if phase == .running { fail(host.giveUpIncarnation(because: evidence, above: highest)) }
         case .fence(let reason): fail(NodeFailure(reason, as: .nodeFenced))
         case .trace(.configurationCommitted):
-            followSkips()
+            updateSkipOrders()
             health.requestReview()
         case .trace: health.requestReview()
         case .apply, .roundTrip: break

@@ -52,12 +52,12 @@ extension Driver {
         guard engine.role == .leader else { return false }
         var conditions = admission.conditions(&engine)
         conditions.isSwitchingLibrary = library.use?.next != nil
-        conditions.holdsCommands = lock.status(at: now).map(isOutage) ?? false
+        conditions.holdsCommands = lock.status(at: now).map(stallsWriters) ?? false
         return Admission.admitsWrites(conditions)
     }
 
     /// Returns whether a write lock has been held for long, and keeps another writer waiting.
-    private func isOutage(_ lock: RaftStatus.WriteLock) -> Bool {
+    private func stallsWriters(_ lock: RaftStatus.WriteLock) -> Bool {
         // A lone transaction harms nobody, and usually loses the lock as soon as a writer arrives (P11).
         guard lock.waitingRequests + lock.waitingCommands > 0 else { return false }
         // The last deadline of the health limit is left for the reports.

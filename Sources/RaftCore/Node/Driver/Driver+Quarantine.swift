@@ -7,7 +7,7 @@ extension Driver {
     var runsOtherRelease: Bool { engine.membership.audit.isOtherRelease(health.probation.executable) }
 
     /// Stops or resumes all that comes from the state, as the configuration in effect says, and reports a divergence.
-    func followAudit() {
+    func updateQuarantine() {
         if applyQueue.gate.isQuarantined != engine.isQuarantined {
             applyQueue.gate.isQuarantined = engine.isQuarantined
             if engine.isQuarantined {
@@ -31,7 +31,7 @@ extension Driver {
 
     /// Passes a change of the skips to the applier, before any entry that was committed with it.
     @inline(never)
-    func followSkips() {
+    func updateSkipOrders() {
         let orders = SkipOrders(engine.configurations)
         guard orders != skipOrders else { return }
         skipOrders = orders

@@ -54,7 +54,8 @@ extension Driver {
     ///
     /// The node keeps its vote. So it first regains the committed entries, some of which it may have acknowledged.
     func stopIfRolledBack() {
-        guard let (run, commit) = laterRun, phase == .running, engine.log.last.index >= min(commit, engine.leaderCommit)
+        guard let (run, commit) = rollbackEvidence, phase == .running,
+            engine.log.last.index >= min(commit, engine.leaderCommit)
         else { return }
         fail(host.stop(forLaterRun: run, engine))
     }
@@ -64,7 +65,7 @@ extension Driver {
         if engine.canRecordCommit { step(.commitRecordDue) }
         // Carry out all earlier effects first. Storage is closed after them.
         repeat {
-            execute()
+            executeEffects()
             flushStorage()
         } while !engine.effects.isEmpty
         applyQueue.passEntries(&engine)
@@ -83,13 +84,13 @@ extension Driver {
     }
 
     /// Stops the driver after its last iteration, and answers the calls that have arrived meanwhile.
-    func end() {
+    func completeShutdown() {
         let metrics = metrics(at: now)
         observer.keep(final: metrics)
-        let left = mailbox.close()
-        for proposal in left.proposals { mailbox.tally.fail(proposal, .shuttingDown) }
-        for read in left.reads { read.fail(.shuttingDown) }
-        for (_, mail) in left.mail {
+        let unprocessed = mailbox.close()
+        for proposal in unprocessed.proposals { mailbox.tally.fail(proposal, .shuttingDown) }
+        for read in unprocessed.reads { read.fail(.shuttingDown) }
+        for (_, mail) in unprocessed.mail {
             switch mail {
             case .status(let completion): completion(metrics.status)
             case .metrics(let completion): completion(metrics)

@@ -55,7 +55,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// The skips that the applier was last given (rule C22).
     @exclusivity(unchecked) var skipOrders = SkipOrders()
     /// The process that proves a rollback of this node's data, and the leader's commit index when it was found.
-    @exclusivity(unchecked) var laterRun: (run: MemberRun, leaderCommit: LogIndex)?
+    @exclusivity(unchecked) var rollbackEvidence: (run: MemberRun, leaderCommit: LogIndex)?
     // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.
     @exclusivity(unchecked) private var contents = Mailbox.Contents()
     @exclusivity(unchecked) private var currentEffects = Effects()
@@ -99,7 +99,7 @@ package final class Driver: Job, @unchecked Sendable {
     }
 
     /// Starts the driver. It stays in memory until it has stopped or is discarded.
-    func begin() { mailbox.open(for: self) }
+    func start() { mailbox.open(for: self) }
 
     /// Starts a call. Any thread may call this.
     /// - Returns: The identifier for `Input.callGivenUp`.
@@ -135,14 +135,14 @@ package final class Driver: Job, @unchecked Sendable {
         var start = Instant.distantFuture
         // Limited, so that an event loop that also serves sockets can do its other work.
         for _ in 0..<16 {
-            let share = mailbox.drain(into: &contents)
-            if share == .nothing { return }
+            let drained = mailbox.drain(into: &contents)
+            if drained == .empty { return }
             now = host.environment.now()
             start = min(start, now)
             runIteration()
-            if phase == .stopped { return end() }
-            if share == .part, host.environment.now() - start >= engine.options.timeSlice.nanoseconds {
-                return pause()
+            if phase == .stopped { return completeShutdown() }
+            if drained == .partial, host.environment.now() - start >= engine.options.timeSlice.nanoseconds {
+                return yieldToEventLoop()
             }
         }
         host.environment.driverQueue.schedule(mailbox)
@@ -150,7 +150,7 @@ package final class Driver: Job, @unchecked Sendable {
 
     /// Resumes after the event loop has read its sockets (rule P6).
     @inline(never)
-    private func pause() {
+    private func yieldToEventLoop() {
         let environment = host.environment
         let secondHalf = ClosureJob { [mailbox] in
             environment.driverQueue.schedule(mailbox, at: environment.now() + TimeBudget.halfPause)
@@ -161,23 +161,23 @@ package final class Driver: Job, @unchecked Sendable {
     /// Processes the input of this iteration, and carries out effects until none are left.
     private func runIteration() {
         observer.beginIteration(&engine)
-        let usesTime = engine.logClock.stampsAll
+        let usesLogTime = engine.logClock.stampsAll
         handleInput()
-        if usesTime, applyQueue.nextTimer(&engine, at: now) <= now {
+        if usesLogTime, applyQueue.nextTimer(&engine, at: now) <= now {
             step(.logTimeRead)
             applyQueue.runTimer(&engine, at: now)
         }
         repeat {
-            execute()
+            executeEffects()
             // Send requests before waking the disk's thread, which may take this thread's core.
             if !host.storage.isInline { host.transport.flush() }
             flushStorage()
-            execute()
+            executeEffects()
             if let index = applyQueue.applyInline(&engine) {
                 observer.applied(through: index, at: now)
                 step(.applied(through: index, time: applyQueue.gauge.time))
             }
-            if lock.isActive { advanceLock() }
+            if lock.isActive { advanceWriteLock() }
             if calls.awaitsLeader { forwardCommands() }
         } while !engine.effects.isEmpty
         if now >= health.nextCheck { reviewHealthIfNeeded() }
@@ -187,7 +187,7 @@ package final class Driver: Job, @unchecked Sendable {
             host.endIteration(&engine, at: now)
             alarm.set(min(min(engine.nextDeadline, calls.nextCheck), min(host.storage.nextAlarm, health.nextRound)))
             if lock.isActive { alarm.set(lock.nextDeadline(at: now)) }
-            if usesTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
+            if usesLogTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
         }
         snapshots.endIteration(&engine)
         if applyQueue.streams.count > 0 { applyQueue.streams.failStreamsIfStuck(&engine) }
@@ -210,7 +210,7 @@ package final class Driver: Job, @unchecked Sendable {
         while let envelope = contents.messages.popLast() { receive(envelope) }
         if !contents.proposals.isEmpty {
             // Earlier orders must not concern the calls that begin to wait now.
-            if !engine.effects.orders.isEmpty { execute() }
+            if !engine.effects.orders.isEmpty { executeEffects() }
             admission.propose(&contents.proposals, &engine, at: now)
             contents.proposals.clear()
         }
@@ -228,7 +228,7 @@ package final class Driver: Job, @unchecked Sendable {
     @inline(never)
     private func requestReadIndex() {
         // A linearizable read becomes a follower read when its rejection is carried out.
-        if !engine.effects.orders.isEmpty { execute() }
+        if !engine.effects.orders.isEmpty { executeEffects() }
         if engine.isReadRequestDue { step(.readRequestDue) }
     }
 
@@ -236,7 +236,7 @@ package final class Driver: Job, @unchecked Sendable {
     private func prepareStaleRead() {
         if engine.isCatchUpUnrecorded { step(.commitRecordDue) }
         // The read goes straight to the state machine. At a start it would overtake the snapshot and the log.
-        if !engine.effects.orders.isEmpty { execute() }
+        if !engine.effects.orders.isEmpty { executeEffects() }
     }
 
     /// Passes a peer's message to the engine.
@@ -250,11 +250,11 @@ package final class Driver: Job, @unchecked Sendable {
         default: break
         }
         engine.receive(envelope, at: now)
-        stepped(.received(envelope))
+        observeStep(.received(envelope))
         guard observer.isWatchingSteps, let trace = envelope.trace, case .appendEntries(let request) = envelope.message
         else { return }
         // First end the spans of entries that the new entries replace.
-        execute()
+        executeEffects()
         observer.appended(request, of: trace, engine)
     }
 
@@ -265,7 +265,7 @@ package final class Driver: Job, @unchecked Sendable {
             updateCondition { $0.space = applyQueue.gauge.report }
         }
         engine.receive(envelope, at: now)
-        stepped(.received(envelope))
+        observeStep(.received(envelope))
         guard engine.leader == envelope.from, engine.term == heartbeat.term else { return }
         calls.forwarder.permit.recordHeartbeat(
             heartbeat, at: now, afterSilence: engine.options.electionTimeout.upperBound)
@@ -294,7 +294,7 @@ package final class Driver: Job, @unchecked Sendable {
 
     func step(_ input: Input) {
         engine.step(input, at: now)
-        stepped(input)
+        observeStep(input)
     }
 
     /// Applies a change to the condition of this node, and gives the result to the engine if it is new.
@@ -308,12 +308,12 @@ package final class Driver: Job, @unchecked Sendable {
 
     /// Shows the last step of the engine to tracing and to a simulation.
     @inline(__always)
-    private func stepped(_ input: @autoclosure () -> Input) {
+    private func observeStep(_ input: @autoclosure () -> Input) {
         if observer.isWatchingSteps { observer.stepped(&engine, after: input()) } else { engine.checkInvariants() }
     }
 
     /// Carries out all pending effects except writes: first the orders, then the messages.
-    func execute() {
+    func executeEffects() {
         while !engine.effects.orders.isEmpty || !engine.effects.messages.isEmpty {
             // Publish the expiry of the lease before sending anything that could revoke it early (rule R5).
             applyQueue.gate.publish(engine.leaseEnd)
@@ -371,10 +371,10 @@ package final class Driver: Job, @unchecked Sendable {
 
     /// Carries out the steps of the write lock (rule P11).
     @inline(never)
-    private func advanceLock() {
+    private func advanceWriteLock() {
         while true {
             // Earlier orders must not concern the calls that begin to wait now.
-            execute()
+            executeEffects()
             let next = lock.nextStep(&engine, at: now)
             announceAdmission()
             switch next {
@@ -403,7 +403,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// Handles the timer, and steps the engine if its deadline has passed.
     func handleAlarm() {
         observer.recordTimerDelay(late: now - alarm.deadline)
-        alarm.rang()
+        alarm.reset()
         stopIfRolledBack()
         announceAdmission()
         if now >= engine.nextDeadline { step(.deadlineReached) }
@@ -423,9 +423,9 @@ private struct Alarm {
     private let job: ClosureJob
     private(set) var deadline = Instant.distantFuture
 
-    init(on queue: any TimedQueue, _ ring: @escaping @Sendable () -> Void) {
+    init(on queue: any TimedQueue, _ onExpiry: @escaping @Sendable () -> Void) {
         self.queue = queue
-        job = ClosureJob(ring)
+        job = ClosureJob(onExpiry)
     }
 
     /// Sets the timer to `instant`, unless it is already set to an earlier time.
@@ -435,5 +435,5 @@ private struct Alarm {
         queue.schedule(job, at: instant)
     }
 
-    mutating func rang() { deadline = .distantFuture }
+    mutating func reset() { deadline = .distantFuture }
 }

@@ -23,20 +23,20 @@ enum Mail: Sendable {
     /// A request for the applier, from the worker that restores snapshots.
     indirect case apply(ApplyRequest)
     /// The applier needs `goOn` after this number of nanoseconds, because its disk has this problem.
-    indirect case applyLater(UInt64, String)
+    indirect case retryApply(UInt64, String)
     /// The applier needs this entry, which is not in the log any more.
     case entryMissing(LogIndex)
     /// The replicated state knows this process of the node, which the node's data does not (rule M10).
     indirect case laterRunFound(MemberRun)
     /// This read could not run. Either the lease has expired, so that a quorum must confirm the read (rule R4), or the
     /// state machine has halted.
-    case unproven(StateMachineRead)
+    case readReturned(StateMachineRead)
     /// It is time to measure the disk of the state, if that is on disk (rule D15).
     case measureDisk
     /// A call asks for a view of an on-disk state, for a backup.
     indirect case backupView(BackupViewRequest)
     /// The command of the state machine's timer has completed, or was not proposed.
-    indirect case timerEnded(TimerOutcome)
+    indirect case timerCompleted(TimerOutcome)
     indirect case writeLock(WriteLockMail)
     case logTime(@Sendable (Result<Duration, RaftError>) -> Void)
     case status(@Sendable (RaftStatus) -> Void)
@@ -57,7 +57,7 @@ enum Mail: Sendable {
     func reject() {
         switch self {
         case .call(_, let call): call.completion(.failure(.shuttingDown))
-        case .unproven(let read): read.fail(.shuttingDown)
+        case .readReturned(let read): read.fail(.shuttingDown)
         case .backupView(let request): request.completion(.failure(.shuttingDown))
         case .writeLock(let mail): mail.reject()
         case .logTime(let completion): completion(.failure(.shuttingDown))

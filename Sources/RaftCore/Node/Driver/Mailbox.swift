@@ -6,7 +6,7 @@ import Synchronization
 /// A post wakes the driver only if it is idle, and the driver takes everything at once, except for a burst of large
 /// proposals. A call fails here if the inbox is full or the node has stopped.
 ///
-/// `@unchecked Sendable`: `reader` is set before the mailbox is scheduled for the first time, and after that only its
+/// `@unchecked Sendable`: `consumer` is set before the mailbox is scheduled for the first time, and after that only its
 /// queue uses it.
 final class Mailbox: Job, @unchecked Sendable {
     struct Contents: Sendable {
@@ -22,7 +22,7 @@ final class Mailbox: Job, @unchecked Sendable {
     }
 
     /// The share of the queued input that one iteration of the driver received.
-    enum Share { case nothing, part, all }
+    enum DrainResult { case empty, partial, complete }
 
     /// The bytes of proposals after which the others wait for the next iteration (rule P6).
     static var bytesPerIteration: Int { 2 << 20 }
@@ -67,7 +67,7 @@ final class Mailbox: Job, @unchecked Sendable {
     private let queue: any TimedQueue
     /// The driver, from its start until it has stopped. It is not weak, because a weak reference would make each retain
     /// of the driver slow.
-    @exclusivity(unchecked) private var reader: (any Job)?
+    @exclusivity(unchecked) private var consumer: (any Job)?
 
     init(_ options: EngineOptions, on queue: any TimedQueue) {
         maximumCalls = options.inboxCalls
@@ -94,14 +94,14 @@ final class Mailbox: Job, @unchecked Sendable {
     /// - Returns: false if the node has stopped.
     @discardableResult
     func post(_ mail: Mail) -> Bool {
-        let wakes: Bool? = state.withLock { state in
+        let mustSchedule: Bool? = state.withLock { state in
             if state.isClosed { return nil }
             state.contents.mail.append((state.contents.messages.count, mail))
             return state.wake()
         }
-        if wakes == true { queue.schedule(self) }
-        if wakes == nil { mail.reject() }
-        return wakes != nil
+        if mustSchedule == true { queue.schedule(self) }
+        if mustSchedule == nil { mail.reject() }
+        return mustSchedule != nil
     }
 
     /// Posts a peer's message, or drops it if the mailbox is full. Raft allows messages to be lost (rule N2).
@@ -111,7 +111,7 @@ final class Mailbox: Job, @unchecked Sendable {
 
     @inline(__always)
     private func postMessages(count: Int, _ append: (inout [Envelope]) -> Void) {
-        let wakes = state.withLock { state in
+        let mustSchedule = state.withLock { state in
             if state.isClosed { return false }
             guard state.contents.messages.count + count <= maximumEnvelopes else {
                 state.droppedMessages += UInt64(count)
@@ -120,52 +120,52 @@ final class Mailbox: Job, @unchecked Sendable {
             append(&state.contents.messages)
             return state.wake()
         }
-        if wakes { queue.schedule(self) }
+        if mustSchedule { queue.schedule(self) }
     }
 
     func post(proposal: Proposal) {
-        let posting: Posting = state.withLock { state in
+        let result: PostResult = state.withLock { state in
             if state.isClosed { return .closed }
             if state.contents.proposals.count >= maximumCalls { return .full }
             state.contents.proposals.append(proposal)
             state.proposalBytes += proposal.payload.count
             return state.wake() ? .wake : .queued
         }
-        finish(posting) { tally.fail(proposal, $0) }
+        finish(result) { tally.fail(proposal, $0) }
     }
 
     /// Posts proposals in order, up to the capacity of the mailbox.
     func post(proposals: [Proposal]) {
-        var taken = 0
-        let posting: Posting = state.withLock { state in
+        var accepted = 0
+        let result: PostResult = state.withLock { state in
             if state.isClosed { return .closed }
-            taken = min(proposals.count, max(0, maximumCalls - state.contents.proposals.count))
-            state.contents.proposals.append(contentsOf: proposals.prefix(taken))
-            for position in 0..<taken { state.proposalBytes += proposals[position].payload.count }
-            return taken > 0 && state.wake() ? .wake : .queued
+            accepted = min(proposals.count, max(0, maximumCalls - state.contents.proposals.count))
+            state.contents.proposals.append(contentsOf: proposals.prefix(accepted))
+            for position in 0..<accepted { state.proposalBytes += proposals[position].payload.count }
+            return accepted > 0 && state.wake() ? .wake : .queued
         }
-        if posting == .wake { queue.schedule(self) }
-        for proposal in proposals.dropFirst(taken) {
-            tally.fail(proposal, posting == .closed ? .shutDown : .tooManyCalls)
+        if result == .wake { queue.schedule(self) }
+        for proposal in proposals.dropFirst(accepted) {
+            tally.fail(proposal, result == .closed ? .shutDown : .tooManyCalls)
         }
     }
 
     func post(read: StateMachineRead) {
-        let posting: Posting = state.withLock { state in
+        let result: PostResult = state.withLock { state in
             if state.isClosed { return .closed }
             if state.contents.reads.count >= maximumCalls { return .full }
             state.contents.reads.append(read)
             return state.wake() ? .wake : .queued
         }
-        finish(posting) { read.fail($0) }
+        finish(result) { read.fail($0) }
     }
 
-    private enum Posting { case wake, queued, full, closed }
+    private enum PostResult { case wake, queued, full, closed }
 
     /// Does the part of a post that must not hold the lock.
     @inline(__always)
-    private func finish(_ posting: Posting, reject: (RaftError) -> Void) {
-        switch posting {
+    private func finish(_ result: PostResult, reject: (RaftError) -> Void) {
+        switch result {
         case .wake: queue.schedule(self)
         case .queued: break
         case .full: reject(.tooManyCalls)
@@ -175,35 +175,35 @@ final class Mailbox: Job, @unchecked Sendable {
 
     // MARK: The driver
 
-    /// Lets `reader` run from now on whenever there is input, and keeps it in memory until `close`.
-    func open(for reader: any Job) {
-        self.reader = reader
+    /// Lets `consumer` run from now on whenever there is input, and keeps it in memory until `close`.
+    func open(for consumer: any Job) {
+        self.consumer = consumer
         queue.schedule(self)
     }
 
-    func run() { reader?.run() }
+    func run() { consumer?.run() }
 
     /// Moves the input of an iteration into `contents`, which must be empty. If there is none, the mailbox is then
     /// idle.
-    func drain(into contents: inout Contents) -> Share {
+    func drain(into contents: inout Contents) -> DrainResult {
         state.withLock { state in
             if state.contents.isEmpty {
                 state.isScheduled = false
-                return .nothing
+                return .empty
             }
             swap(&state.contents, &contents)
             guard state.proposalBytes > Self.bytesPerIteration else {
                 state.proposalBytes = 0
-                return .all
+                return .complete
             }
             state.deferExcess(of: &contents.proposals)
-            return state.contents.isEmpty ? .all : .part
+            return state.contents.isEmpty ? .complete : .partial
         }
     }
 
-    /// Closes the mailbox and releases its reader. Returns the input that was not processed.
+    /// Closes the mailbox and releases its consumer. Returns the input that was not processed.
     func close() -> Contents {
-        reader = nil
+        consumer = nil
         return state.withLock { state in
             state.isClosed = true
             defer { state.contents = Contents() }
@@ -211,6 +211,6 @@ final class Mailbox: Job, @unchecked Sendable {
         }
     }
 
-    /// Releases the reader, as a crash of the process would. No call completes.
-    func discard() { reader = nil }
+    /// Releases the consumer, as a crash of the process would. No call completes.
+    func discard() { consumer = nil }
 }

@@ -156,7 +156,7 @@ private final class Outcome: Sendable {
         case .entryMissing(let index): failure = StorageError(.corrupt, "log entry \(index) is missing")
         case .input(.machineHalted(let halt)):
             failure = StorageError(.io, "the state machine cannot apply entry \(halt.index): \(halt.reason)")
-        case .applyLater(_, let reason): failure = StorageError(.full, "the state cannot be written: \(reason)")
+        case .retryApply(_, let reason): failure = StorageError(.full, "the state cannot be written: \(reason)")
         case .failure(let cause): failure = StorageError(.io, cause.reason)
         default: return
         }

@@ -93,7 +93,7 @@ struct StoredApplierTests {
         var failures: [String] { mail.values.compactMap { if case .failure(let why) = $0 { why.reason } else { nil } } }
 
         var delays: [UInt64] {
-            mail.values.compactMap { if case .applyLater(let delay, _) = $0 { delay / 1_000_000 } else { nil } }
+            mail.values.compactMap { if case .retryApply(let delay, _) = $0 { delay / 1_000_000 } else { nil } }
         }
     }
 
