@@ -19,7 +19,7 @@ extension Raft {
         case .setMemberAddresses(let addresses): setMemberAddresses(addresses)
         case .submit(let request, let requester):
             submit(request, as: requester.callID) { post(.completed(requester, $0)) }
-        case .giveUp(let requester): giveUp(requester.callID)
+        case .cancel(let requester): giveUp(requester.callID)
         }
     }
 

@@ -8,10 +8,10 @@ extension Supervisor {
         case deadline
         case hostChanged(HostState)
         /// Starts or stops discovery and the autopilot.
-        case manages(Bool)
+        case setManagesMembers(Bool)
 
         /// Another node wants a report.
-        case asked(by: NodeID)
+        case reportRequested(by: NodeID)
         /// Another node has answered. Its report is nil if it cannot be decoded: consensus does not need it.
         case reported(MemberReport?, by: NodeID)
 
@@ -36,7 +36,7 @@ extension Supervisor {
         case node(NodeAction)
 
         /// Ask these nodes for their reports. Requests and reports may be lost.
-        case ask([NodeID])
+        case requestReports([NodeID])
         case send(MemberReport, to: [NodeID])
         /// Adopt an archiver's report that another member knows, if it is later.
         case mergeArchiver(ArchiverStatus)
@@ -82,7 +82,7 @@ extension Supervisor {
         /// Submit a request, whose result is ``Input/completed(_:_:)``. Each requester has at most one.
         case submit(Request, for: Requester)
         /// Cancel a membership change or a bootstrap, as far as that is still possible. It completes all the same.
-        case giveUp(Requester)
+        case cancel(Requester)
     }
 
     /// An administrative call to the node.

@@ -12,18 +12,18 @@ package struct Supervisor: Sendable {
     /// The time of a step.
     package struct Time: Sendable {
         /// The time on a steady clock.
-        let steady: Duration
+        let monotonic: Duration
         /// The time in milliseconds since 1970.
-        let ofDay: UInt64
+        let timeOfDay: UInt64
 
-        package init(steady: Duration, ofDay: UInt64) {
-            self.steady = steady
-            self.ofDay = ofDay
+        package init(monotonic: Duration, timeOfDay: UInt64) {
+            self.monotonic = monotonic
+            self.timeOfDay = timeOfDay
         }
     }
 
     /// The time between two surveys of a node that is not ready or has a closed gateway, so that it soon sees a change.
-    private static let shortPause = Duration.milliseconds(250)
+    private static let unreadySurveyInterval = Duration.milliseconds(250)
     private static let pingInterval = Duration.seconds(2)
 
     private let programVersion: Int
@@ -37,16 +37,16 @@ package struct Supervisor: Sendable {
     /// The status in the last sample.
     private var status: RaftStatus?
     /// The nodes that get a report after the next sample.
-    private var askers: Set<NodeID> = []
+    private var peersAwaitingReport: Set<NodeID> = []
     /// The end of the last survey, and whether the node was ready then.
     private var lastSurvey = (end: Duration.zero, wasReady: true)
     /// The time of the next survey at the fixed rate.
-    private var nextSecond = Duration.zero
+    private var nextPeriodicSurvey = Duration.zero
     private var nextPing: Duration?
 
     private var probes: Probes
     private var standingLog: StandingLog
-    private var memory = ClusterMemory()
+    private var lastKnown = LastKnownFacts()
     private var auditor: StateAuditor
     private var calls = OperatorProcedures()
     private var discovery: DiscoveryLoop?
@@ -82,18 +82,19 @@ package struct Supervisor: Sendable {
     /// Handles an input, and all work that is due.
     /// - Returns: The effects, which must be carried out in this order.
     package mutating func step(_ input: Input, at time: Time) -> [Effect] {
-        let now = time.steady
+        let now = time.monotonic
         switch input {
         case .deadline: break
         case .hostChanged(let state): host = state
         case .sampled(let sample): process(sample, at: time)
-        case .asked(let id): if askers.count < Membership.maximumMembers { askers.insert(id) }
+        case .reportRequested(let id):
+            if peersAwaitingReport.count < Membership.maximumMembers { peersAwaitingReport.insert(id) }
         case .reported(let report, let id): receive(report, from: id, at: now)
         case .stateSetAside: auditor.finishSettingAside(&effects)
         case .called(let call, let id): calls.begin(call, as: id, &effects, at: now)
         case .cancelled(let id): calls.cancel(id, &effects)
         case .statusRead(let status, let id): calls.receive(status, for: id, &effects, at: now)
-        case .manages(let isManaging):
+        case .setManagesMembers(let isManaging):
             discovery?.setRunning(isManaging, &effects, at: now)
             autopilot?.setRunning(isManaging, &effects, at: now)
         case .leaderSampled(let view):
@@ -137,7 +138,7 @@ package struct Supervisor: Sendable {
 
     private var nextSurvey: Duration {
         let serves = lastSurvey.wasReady && host.closedGateway == nil
-        return serves ? nextSecond : min(nextSecond, lastSurvey.end + Self.shortPause)
+        return serves ? nextPeriodicSurvey : min(nextPeriodicSurvey, lastSurvey.end + Self.unreadySurveyInterval)
     }
 
     /// Requests a sample if the survey or another member needs one.
@@ -148,7 +149,7 @@ package struct Supervisor: Sendable {
             survey.begin()
         }
         survey.stopWaitingIfDue(at: now)
-        guard survey.needsSample || !askers.isEmpty else { return }
+        guard survey.needsSample || !peersAwaitingReport.isEmpty else { return }
         isSampling = true
         effects.append(.node(.sample))
     }
@@ -169,42 +170,43 @@ package struct Supervisor: Sendable {
 
     /// Uses a sample of the node: for the probes, for the nodes that have asked, and for the next step of the survey.
     private mutating func process(_ sample: NodeSample, at time: Time) {
-        let now = time.steady
+        let now = time.monotonic
         let vitals = sample.vitals
         isSampling = false
         status = vitals.metrics.status
         survey.expireReports(connected: vitals.connected, at: now)
-        memory.record(snapshots: vitals.metrics.snapshots.taken, backups: sample.completedBackups, at: time.ofDay)
+        lastKnown.record(
+            snapshots: vitals.metrics.snapshots.taken, backups: sample.completedBackups, at: time.timeOfDay)
         if let restorable = host.restorableTime {
-            memory.recordArchive(upTo: restorable)
+            lastKnown.recordArchive(upTo: restorable)
         }
         updateProbes(with: sample, at: now)
         let own = report(of: sample)
-        if !askers.isEmpty {
+        if !peersAwaitingReport.isEmpty {
             var report = own.forPeers
-            report.maintenance = memory.times
+            report.maintenance = lastKnown.times
             report.refusals = sample.refusals
-            effects.append(.send(report, to: exchange(&askers, with: []).sorted()))
+            effects.append(.send(report, to: exchange(&peersAwaitingReport, with: []).sorted()))
         }
-        switch survey.advance(with: own, connected: vitals.connected, isAwaited: calls.areInSurvey, at: now) {
-        case .ask(let members): effects.append(.ask(members))
+        switch survey.advance(with: own, connected: vitals.connected, hasWaitingCall: calls.awaitsSurvey, at: now) {
+        case .requestReports(let members): effects.append(.requestReports(members))
         case .complete(let view): finishSurvey(with: view, at: time)
         case nil: break
         }
     }
 
     private mutating func finishSurvey(with view: ClusterView, at time: Time) {
-        let now = time.steady
+        let now = time.monotonic
         if auditor.review(view, &effects, at: time) {
-            memory.recordComparison(at: time.ofDay)
+            lastKnown.recordComparison(at: time.timeOfDay)
         }
         effects.append(.decideGateways(ClusterView(own: view.own, others: survey.reports(since: now - .seconds(1)))))
-        let view = memory.complete(view, at: time.ofDay)
+        let view = lastKnown.merge(view, at: time.timeOfDay)
         calls.receive(view, &effects, at: time)
-        let isPeriodic = now >= nextSecond
+        let isPeriodic = now >= nextPeriodicSurvey
         if isPeriodic {
             // Keeps a fixed rate, but does not make up for lost time.
-            nextSecond = max(nextSecond + .seconds(1), now + .milliseconds(750))
+            nextPeriodicSurvey = max(nextPeriodicSurvey + .seconds(1), now + .milliseconds(750))
         }
         effects.append(.surveyed(view, isPeriodic: isPeriodic))
         lastSurvey = (now, view.own.state == .ready)
@@ -217,7 +219,7 @@ package struct Supervisor: Sendable {
         var facts = Readiness.Sample(
             status: status, others: others.map(\.status), currentEntry: sample.currentEntry, snapshot: vitals.snapshot,
             isDiskStalled: vitals.isDiskStalled, isStateCorrupt: vitals.isStateCorrupt)
-        facts.managed = others.filter { $0.autopilot != nil }.map(\.status.node)
+        facts.autopilotMembers = others.filter { $0.autopilot != nil }.map(\.status.node)
         facts.isStopping = host.isStopping
         facts.needsBootstrap = discovery?.report?.needsBootstrap ?? false
         if let own = autopilot?.report {
@@ -235,7 +237,7 @@ package struct Supervisor: Sendable {
         report.programVersion = programVersion
         report.discovery = discovery?.report
         report.autopilot = autopilot?.report
-        host.complete(&report)
+        host.populate(&report)
         return report
     }
 }

@@ -206,7 +206,9 @@ package final class SupervisorRunner: Sendable {
     }
 
     /// Runs discovery, and the autopilot if it is on, until the task is cancelled.
-    func manageMembers() async { _ = await serve(.discovery, from: .manages(true), otherwise: .manages(false)) }
+    func manageMembers() async {
+        _ = await serve(.discovery, from: .setManagesMembers(true), otherwise: .setManagesMembers(false))
+    }
 
     private func makeCallID() -> UInt64 {
         shared.withLock { shared in
@@ -282,7 +284,7 @@ package final class SupervisorRunner: Sendable {
             for (id, bytes) in inbox.reports where work.supervisor.expectsReport(from: id) {
                 step(.reported(try? WireJSON.decode(MemberReport.self, from: bytes), by: id), &work)
             }
-            for input in inbox.inputs + inbox.askers.map({ .asked(by: $0) }) {
+            for input in inbox.inputs + inbox.askers.map({ .reportRequested(by: $0) }) {
                 step(input, &work)
             }
             let pause = work.supervisor.deadline - clock()
@@ -304,7 +306,7 @@ package final class SupervisorRunner: Sendable {
         if case .sampled(let sample) = input {
             work.snapshotFailure = sample.vitals.snapshotFailure
         }
-        let time = Supervisor.Time(steady: clock(), ofDay: WallClock.nanoseconds() / 1_000_000)
+        let time = Supervisor.Time(monotonic: clock(), timeOfDay: WallClock.nanoseconds() / 1_000_000)
         for effect in work.supervisor.step(input, at: time) {
             perform(effect, &work)
         }
@@ -313,7 +315,7 @@ package final class SupervisorRunner: Sendable {
     private func perform(_ effect: Supervisor.Effect, _ work: inout Work) {
         switch effect {
         case .node(let action): raft.perform(action) { [weak self] in self?.post($0) }
-        case .ask(let nodes): raft.send(report: [], to: nodes)
+        case .requestReports(let nodes): raft.send(report: [], to: nodes)
         case .send(let report, let nodes): raft.send(report: WireJSON.encode(report), to: nodes)
         case .mergeArchiver(let status): archive.merge(status)
         case .publish(let probes, let own, let others):

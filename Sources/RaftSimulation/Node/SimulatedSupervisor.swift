@@ -66,7 +66,7 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
         lastReports = core.nodes.map { _ in .origin }
         raft.identify(executable: process.executable, hasChanged: process.node.crashes.hasInheritedState)
         post(.hostChanged(host))
-        post(.manages(true))
+        post(.setManagesMembers(true))
     }
 
     /// The answer to `/readyz`.
@@ -112,7 +112,7 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
 
     private func step(_ input: Supervisor.Input) {
         guard !process.isDead else { return }
-        let time = Supervisor.Time(steady: now, ofDay: core.world.now.rawValue / 1_000_000)
+        let time = Supervisor.Time(monotonic: now, timeOfDay: core.world.now.rawValue / 1_000_000)
         let effects = supervisor.step(input, at: time)
         oracle.check(input, effects)
         // A crash may be planned for any effect on the node.
@@ -126,7 +126,8 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
         case .node(let action):
             process.raft?.perform(action) { [process] in process.supervisor?.post($0) }
             if case .compareRefusals = action { oracle.checkRefusals() }
-        case .ask(let nodes): carry(to: nodes) { [id = process.node.id] in $0.post(.asked(by: id)) }
+        case .requestReports(let nodes):
+            carry(to: nodes) { [id = process.node.id] in $0.post(.reportRequested(by: id)) }
         case .send(let report, let nodes):
             carry(to: nodes) { [sent = core.world.now] in $0.receive(report, sent: sent) }
         case .publish(let probes, let own, let others):

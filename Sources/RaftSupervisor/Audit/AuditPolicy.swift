@@ -34,7 +34,7 @@ package struct AuditPolicy: Sendable {
     private static let probationTimeouts = (stalled: Duration.seconds(30), offline: Duration.seconds(5))
 
     /// The reason for a comparison that is not a scheduled one.
-    private struct Need: Equatable {
+    private struct ComparisonReason: Equatable {
         var audit: StateAudit
         var term: Term
         /// The members to compare, each with the start of its probation, or zero.
@@ -42,7 +42,7 @@ package struct AuditPolicy: Sendable {
     }
 
     /// The circumstances of a probation that has no answer yet. Each change restarts its timeout.
-    private struct Wait: Equatable {
+    private struct ProbationProgress: Equatable {
         /// Whether a voter that is a reference, or may be one, is known to run.
         var isReferenceOnline: Bool
         /// The digests that are being computed, with their progress.
@@ -53,10 +53,10 @@ package struct AuditPolicy: Sendable {
     /// The time of the first decision.
     private var start: Duration?
     /// The reason for the last request, the time of that, and the wait after it.
-    private var lastRequest: (need: Need, time: Duration, backoff: Duration)?
+    private var lastRequest: (reason: ComparisonReason, time: Duration, backoff: Duration)?
     /// The entry of the mismatch for which a retest was last requested, and the time of that.
     private var lastRetest: (mismatch: LogIndex, time: Duration)?
-    private var probationWait: (wait: Wait, since: Duration)?
+    private var probationProgress: (progress: ProbationProgress, since: Duration)?
     /// Whether this node has seen a mismatch during its probation, which then has no timeout.
     private var hasSeenMismatch = false
     /// The entry of the last repair for which this node has requested a snapshot of its own.
@@ -171,11 +171,11 @@ package struct AuditPolicy: Sendable {
         let upgraded = members.filter {
             voters.contains($0.node) && audit.isOtherRelease($0.status.executable) && $0.status.keepsUp
         }
-        let isAbandoned = upgraded.count == voters.count && !audit.isUndecided && haveAgreed(upgraded, in: membership)
-        guard audit.establishedRelease == nil || isAbandoned else { return audit.establishedRelease }
-        let working = reports.filter { $0.halt == nil }
-        let serving = working.filter(\.keepsUp)
-        let candidates = (serving.isEmpty ? working : serving).compactMap(\.executable)
+        let isSuperseded = upgraded.count == voters.count && !audit.isUndecided && haveAgreed(upgraded, in: membership)
+        guard audit.establishedRelease == nil || isSuperseded else { return audit.establishedRelease }
+        let notHalted = reports.filter { $0.halt == nil }
+        let serving = notHalted.filter(\.keepsUp)
+        let candidates = (serving.isEmpty ? notHalted : serving).compactMap(\.executable)
         func votes(for executable: UInt32) -> Int { candidates.count { $0 == executable } }
         return candidates.max { votes(for: $0) < votes(for: $1) } ?? audit.establishedRelease
     }
@@ -189,20 +189,22 @@ package struct AuditPolicy: Sendable {
         let common = voters[0].digests.last { digest in voters.allSatisfy { $0[digest.index] != nil } }
         guard let common, !voters.contains(where: { $0[common.index]?.wasAborted == true }) else { return false }
         let tally = Comparison(at: common.index, of: voters, in: membership).tally
-        return !tally.isAwaited && !tally.isSplit
+        return !tally.hasPendingDigest && !tally.isSplit
     }
 
     /// Returns the action that ends the probation of a node; nil while it must wait.
     private mutating func endOfProbation(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Action?
     {
-        let previous = probationWait.take()
+        let previous = probationProgress.take()
         guard let from = own.status.probationFrom, own.status.leader != nil else { return nil }
         let membership = own.status.membership
         let references = Self.references(among: members, in: membership).filter { $0.node != own.node }
         // Without its report, a voter may well be a reference.
-        let silent = Self.trustedVoters(of: membership).filter { voter in !members.contains { $0.node == voter } }
+        let unreported = Self.trustedVoters(of: membership).filter { voter in !members.contains { $0.node == voter } }
         // With no reference there is nothing to wait for, and references that disagree must not hold up their fix.
-        if references.isEmpty && silent.isEmpty || membership.audit.hasSplitReferences == true { return .endProbation }
+        if references.isEmpty && unreported.isEmpty || membership.audit.hasSplitReferences == true {
+            return .endProbation
+        }
         // This node may agree only because it has started from a later snapshot than the one that has diverged.
         guard !membership.audit.blames(own.status.executable) else { return nil }
 
@@ -213,9 +215,9 @@ package struct AuditPolicy: Sendable {
         for comparison in comparisons.reversed() where comparison.tally.hashes[own.node] != nil {
             if let passes = comparison.passesProbation(own.node) { return passes ? .passProbation : nil }
             // An established release that disagrees with itself must not hold up its fix.
-            if comparison.tally.references.count > 1, !comparison.tally.isAwaited { return .endProbation }
+            if comparison.tally.references.count > 1, !comparison.tally.hasPendingDigest { return .endProbation }
         }
-        if let last = comparisons.last, !last.tally.isAwaited {
+        if let last = comparisons.last, !last.tally.hasPendingDigest {
             let haveReferencesFailed = !references.isEmpty && references.allSatisfy(last.hasFailed)
             // A reference that has missed the retest would have failed it too, and no timeout ends the wait for it.
             let isIrreproducible = references.contains { last.exclusions[$0.node] == .irreproducible }
@@ -227,11 +229,11 @@ package struct AuditPolicy: Sendable {
         }
         guard !hasSeenMismatch else { return nil }
 
-        let isOnline = !references.isEmpty || silent.contains { own.status.assessment.standing(of: $0).stores }
+        let isOnline = !references.isEmpty || unreported.contains { own.status.assessment.standing(of: $0).stores }
         let pending = isOnline ? ([own] + references).flatMap(\.digests).filter(\.digest.isPending) : []
-        let wait = Wait(isReferenceOnline: isOnline, digests: pending)
-        let since = previous.flatMap { $0.wait == wait ? $0.since : nil } ?? now
-        probationWait = (wait, since)
+        let progress = ProbationProgress(isReferenceOnline: isOnline, digests: pending)
+        let since = previous.flatMap { $0.progress == progress ? $0.since : nil } ?? now
+        probationProgress = (progress, since)
         let timeout = isOnline ? Self.probationTimeouts.stalled : Self.probationTimeouts.offline
         return now - since >= timeout ? .endProbation : nil
     }
@@ -258,27 +260,27 @@ package struct AuditPolicy: Sendable {
     {
         let audit = own.status.membership.audit
         let voters = Self.trustedVoters(of: own.status.membership)
-        let working = members.count { voters.contains($0.node) && $0.status.halt == nil }
-        let canRelease = !audit.isUndecided && 2 * working > voters.count && !members.contains(where: \.isComputing)
+        let notHalted = members.count { voters.contains($0.node) && $0.status.halt == nil }
+        let canRelease = !audit.isUndecided && 2 * notHalted > voters.count && !members.contains(where: \.isComputing)
         let references = Self.references(among: members, in: own.status.membership)
-        var need = Need(audit: audit, term: own.status.term, members: [:])
+        var reason = ComparisonReason(audit: audit, term: own.status.term, members: [:])
         for member in members {
             let isNeeded =
                 audit.isQuarantined(member.node)
                 ? canRelease && Self.advancesQuarantine(of: member, leader: own)
                 : Self.isUntested(member, beside: references, under: audit)
             if isNeeded {
-                need.members[member.node] = member.status.probationFrom ?? .zero
+                reason.members[member.node] = member.status.probationFrom ?? .zero
             }
         }
-        guard !need.members.isEmpty, !own.status.isQuarantined, !own.isComputing else { return false }
+        guard !reason.members.isEmpty, !own.status.isQuarantined, !own.isComputing else { return false }
         // A probation would expire during the usual backoff, if the request was lost.
-        var backoff = need.members.values.contains { $0 > .zero } ? .seconds(1) : Self.backoffs.lowerBound
-        if let last = lastRequest, last.need == need {
+        var backoff = reason.members.values.contains { $0 > .zero } ? .seconds(1) : Self.backoffs.lowerBound
+        if let last = lastRequest, last.reason == reason {
             guard now - last.time >= last.backoff else { return false }
             backoff = min(last.backoff * 2, Self.backoffs.upperBound)
         }
-        lastRequest = (need, now, backoff)
+        lastRequest = (reason, now, backoff)
         return true
     }
 

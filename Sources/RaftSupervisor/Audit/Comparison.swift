@@ -16,8 +16,9 @@ struct Comparison {
         var digests = excluded.mapValues(\.digest)
         for member in members where digests[member.node] == nil {
             // A member that is hung or far behind counts as offline, or it would put off the result for ever.
-            let isNear = member.status.keepsUp || member.status.probationFrom != nil
-            digests[member.node] = member[index]?.digest ?? (isNear ? member.status.reasonForNoDigest(at: index) : nil)
+            let isResponsive = member.status.keepsUp || member.status.probationFrom != nil
+            digests[member.node] =
+                member[index]?.digest ?? (isResponsive ? member.status.reasonForNoDigest(at: index) : nil)
         }
         self.index = index
         self.members = members
@@ -72,11 +73,11 @@ struct Comparison {
                 agrees($0) || tally.hashes[$0] == nil && !membership.isVoter($0) && !audit.isQuarantined($0)
             }
             // This is recorded only if it gives a member its voice, so that most scrubs append no configuration.
-            let confirmsCopy = members.contains { $0.copiedAt > audit.unanimousAt && $0.copiedAt < index }
-            if isUnanimous, confirmsCopy, !tally.isAwaited, !audit.isUndecided {
+            let confirmsSnapshot = members.contains { $0.copiedAt > audit.unanimousAt && $0.copiedAt < index }
+            if isUnanimous, confirmsSnapshot, !tally.hasPendingDigest, !audit.isUndecided {
                 audit.unanimousAt = index
             }
-        } else if tally.isSplit, !tally.isAwaited {
+        } else if tally.isSplit, !tally.hasPendingDigest {
             audit.isUndecided = true
             if tally.references.count > 1 {
                 audit.hasSplitReferences = true

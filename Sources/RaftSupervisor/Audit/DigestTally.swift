@@ -17,13 +17,13 @@ package struct DigestTally: Hashable, Sendable {
         /// Whether only the established release has computed its state, for all that is known.
         let isEstablished: Bool
         /// Whether it only repeats another member, from which it has got a snapshot since all were last found equal.
-        let isCopy: Bool
+        let isFromSnapshot: Bool
     }
 
     /// The digests of the members that were compared.
     package let hashes: [NodeID: UInt64]
     /// Whether a digest may still come.
-    let isAwaited: Bool
+    let hasPendingDigest: Bool
     /// Whether members that are not quarantined disagree.
     let isSplit: Bool
     /// The digests of the references.
@@ -47,24 +47,24 @@ package struct DigestTally: Hashable, Sendable {
             return Ballot(
                 hash: digests[node]?.hash, isVoter: membership.isVoter(node), isQuarantined: audit.isQuarantined(node),
                 isEstablished: status?.isEstablished(under: audit) ?? true,
-                isCopy: status?.copiedAt ?? .zero > audit.unanimousAt)
+                isFromSnapshot: status?.copiedAt ?? .zero > audit.unanimousAt)
         }
         let voters = ballots.filter(\.isVoter)
         let compared = ballots.filter { $0.hash != nil && !$0.isQuarantined }
         hashes = digests.compactMapValues(\.hash)
-        isAwaited = nodes.contains { digests[$0]?.isPending == true }
+        hasPendingDigest = nodes.contains { digests[$0]?.isPending == true }
         isSplit = Set(compared.map(\.hash)).count > 1
         references = Set(compared.filter { $0.isVoter && $0.isEstablished }.compactMap(\.hash))
 
         // A copy is no second opinion. Otherwise a leader that has silently diverged seeds a new host, and the two
         // outvote the only correct state. And a single voter is no more likely to be right than its learner.
-        let independent = compared.filter { $0.isVoter && !$0.isCopy }
+        let independent = compared.filter { $0.isVoter && !$0.isFromSnapshot }
         let candidates = independent.filter(\.isEstablished).compactMap(\.hash)
         let needed = max(2, voters.count / 2 + 1)
         majority = candidates.first { hash in independent.count { $0.hash == hash } >= needed }
 
         let accepted: UInt64?
-        if majority != nil || isAwaited {
+        if majority != nil || hasPendingDigest {
             accepted = majority
         } else if isSplit {
             // Half of the voters may stop a careless release: if they are wrong, no correct majority exists that the

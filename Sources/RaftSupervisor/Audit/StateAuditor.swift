@@ -35,7 +35,7 @@ struct StateAuditor {
         let audit = status.membership.audit
         let own = view.own.evidence
         let others = view.others.map(\.evidence)
-        if let action = policy.decide(own, others: others, now: time.steady, timeOfDay: time.ofDay) {
+        if let action = policy.decide(own, others: others, now: time.monotonic, timeOfDay: time.timeOfDay) {
             effects.append(.node(.audit(action, under: audit)))
         }
         hasIrreproducibleMismatch = AuditPolicy.hasIrreproducibleMismatch(own, others: others)

@@ -49,7 +49,7 @@ struct StateKeeping: Procedure {
             return [.changeAudit(overrule), .submit(.transferLeadership(to: node)), .reply(.askNewLeader)]
         }
         let keep = AuditChange(in: leader.term) { audit, status in
-            audit.keep(node, of: status.membership, at: status.lastIndex.next, time: time.ofDay)
+            audit.keep(node, of: status.membership, at: status.lastIndex.next, time: time.timeOfDay)
         }
         return [
             .changeAudit(overrule),

@@ -19,7 +19,7 @@ struct AutopilotLoop {
     private var policy: AutopilotPolicy
     private var state = State.stopped
     /// The pause after the present decision.
-    private var pause = Duration.zero
+    private var interval = Duration.zero
     private(set) var report: AutopilotReport
 
     init(_ options: AutopilotOptions, tracer: RaftTracer) {
@@ -38,7 +38,7 @@ struct AutopilotLoop {
 
     mutating func setRunning(_ isRunning: Bool, _ effects: inout [Supervisor.Effect], at now: Duration) {
         if case .changing = state {
-            effects.append(.node(.giveUp(.autopilot)))
+            effects.append(.node(.cancel(.autopilot)))
         }
         state = isRunning ? .pausing(until: now) : .stopped
     }
@@ -47,7 +47,7 @@ struct AutopilotLoop {
         guard let deadline, now >= deadline else { return }
         if case .changing(let change, _) = state {
             state = .changing(change, deadline: nil)
-            effects.append(.node(.giveUp(.autopilot)))
+            effects.append(.node(.cancel(.autopilot)))
         } else {
             state = .sampling
             effects.append(.node(.sampleLeader))
@@ -61,7 +61,7 @@ struct AutopilotLoop {
     ) {
         guard case .sampling = state else { return }
         // Nodes often stop together, and each has only seconds to hand over its vote (rule M15).
-        pause = view?.hasStoppingMember == true ? .milliseconds(50) : .seconds(1)
+        interval = view?.hasStoppingMember == true ? .milliseconds(50) : .seconds(1)
         guard let view else { return wait(for: nil, at: now) }
         switch policy.decide(view, candidates: candidates) {
         case .idle: wait(for: nil, at: now)
@@ -69,7 +69,7 @@ struct AutopilotLoop {
         case .change(let change):
             tracer.notice(
                 .autopilotDecided, "\(change.reason)", fields: [.peer(change.node.rawValue), .reason(change.reason)])
-            report.waiting = change.reason.shortened
+            report.waiting = change.reason.truncated
             state = .changing(change, deadline: now + Self.changeTimeout)
             effects.append(.node(.submit(.change(change, on: view), for: .autopilot)))
         }
@@ -89,7 +89,7 @@ struct AutopilotLoop {
     /// Pauses until the next decision.
     /// - Parameter condition: What the autopilot waits for, for the status; nil for nothing.
     private mutating func wait(for condition: String?, at now: Duration) {
-        report.waiting = condition?.shortened
-        state = .pausing(until: now + pause)
+        report.waiting = condition?.truncated
+        state = .pausing(until: now + interval)
     }
 }

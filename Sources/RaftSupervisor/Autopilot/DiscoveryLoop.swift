@@ -28,10 +28,10 @@ struct DiscoveryLoop {
     }
 
     /// The pause between two rounds on a member that has a leader, and on any other node.
-    private static let pause = (member: Duration.seconds(2), other: Duration.milliseconds(500))
+    private static let interval = (member: Duration.seconds(2), other: Duration.milliseconds(500))
     /// The time for which the answers of connected nodes are reused, which avoids TLS handshakes on the driver's
     /// thread.
-    private static let reuseTime = Duration.seconds(30)
+    private static let answerLifetime = Duration.seconds(30)
     /// The restore keeps waiting for survivors after this timeout, and the status says so.
     private static let restoreTimeout = Duration.seconds(5)
 
@@ -63,7 +63,7 @@ struct DiscoveryLoop {
 
     mutating func setRunning(_ isRunning: Bool, _ effects: inout [Supervisor.Effect], at now: Duration) {
         if case .completingRestore = state {
-            effects.append(.node(.giveUp(.discovery)))
+            effects.append(.node(.cancel(.discovery)))
         }
         state = isRunning ? .pausing(until: now) : .stopped
     }
@@ -72,14 +72,14 @@ struct DiscoveryLoop {
         guard let deadline, now >= deadline else { return }
         if case .completingRestore = state {
             state = .completingRestore(deadline: nil)
-            effects.append(.node(.giveUp(.discovery)))
+            effects.append(.node(.cancel(.discovery)))
             return
         }
         state = .probing
         if let latest, now < reuseDeadline {
             effects.append(.discover(reusing: latest.reusableAnswers, for: .discovery))
         } else {
-            reuseDeadline = now + Self.reuseTime
+            reuseDeadline = now + Self.answerLifetime
             effects.append(.discover(reusing: [:], for: .discovery))
         }
     }
@@ -104,19 +104,19 @@ struct DiscoveryLoop {
         logChanges(from: latest, to: findings)
         latest = findings
         report = findings.report
-        guard findings.mayCompleteRestore, let address = findings.ownAddress else { return pause(at: now) }
+        guard findings.mayCompleteRestore, let address = findings.ownAddress else { return scheduleNextRound(at: now) }
         state = .completingRestore(deadline: now + Self.restoreTimeout)
         effects.append(.node(.submit(.bootstrap(address: address), for: .discovery)))
     }
 
     mutating func completeBootstrap(at now: Duration) {
         guard case .completingRestore = state else { return }
-        pause(at: now)
+        scheduleNextRound(at: now)
     }
 
-    private mutating func pause(at now: Duration) {
+    private mutating func scheduleNextRound(at now: Duration) {
         let isSettled = latest?.isMember == true && latest?.status.leader != nil
-        state = .pausing(until: now + (isSettled ? Self.pause.member : Self.pause.other))
+        state = .pausing(until: now + (isSettled ? Self.interval.member : Self.interval.other))
     }
 
     private func logChanges(from previous: DiscoveryFindings?, to current: DiscoveryFindings) {

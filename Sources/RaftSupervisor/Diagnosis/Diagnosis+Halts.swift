@@ -44,7 +44,7 @@ extension Diagnosis {
     }
 
     /// The problem of a cluster in which every member has halted because its disk is full; nil for any other.
-    var commonLackOfSpace: Problem? {
+    var commonDiskFullProblem: Problem? {
         guard members.allSatisfy({ $0.silence == nil && $0.report != nil }) else { return nil }
         let halts = members.map { $0.report?.status.halt }
         guard halts.allSatisfy({ $0?.cause == .diskFull }),

@@ -233,7 +233,7 @@ extension Diagnosis {
     /// The problems that concern no single member.
     var problemsOfCluster: [Problem] {
         var found = commonHalt.map { [problem(ofCommon: $0)] } ?? []
-        if let problem = commonLackOfSpace { found.append(problem) }
+        if let problem = commonDiskFullProblem { found.append(problem) }
         if commonHalt == nil, isEveryStateCorrupt { found.append(problemOfCorruptStates) }
         found += problemsOfAudit + problemsOfScrub + problemsOfAutopilot
         if let failure = authority.archiver?.report.failure {

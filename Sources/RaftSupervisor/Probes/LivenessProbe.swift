@@ -8,7 +8,7 @@ package struct LivenessProbe: Sendable {
 
     private let counters: LivenessCounters
     private let crashes: CrashCounter
-    private var rule = Liveness()
+    private var liveness = Liveness()
     /// The applied index of this node; nil before its first status.
     private var applied: LogIndex?
     private var appliedElsewhere = LogIndex.zero
@@ -22,19 +22,19 @@ package struct LivenessProbe: Sendable {
     package mutating func record(_ status: RaftStatus, others: [RaftStatus]) {
         if applied == nil {
             // Each start replays the committed entries again.
-            rule.exemptThrough = max(crashes.hungEntry, status.commitIndex)
+            liveness.exemptThrough = max(crashes.hungEntry, status.commitIndex)
         }
         applied = status.appliedIndex
         appliedElsewhere = others.map(\.appliedIndex).max() ?? .zero
     }
 
     /// Samples the progress of the node's parts. The caller must then ping them, so that idle ones make progress too.
-    package mutating func sample(at now: Duration) { rule.record(reading, at: now) }
+    package mutating func sample(at now: Duration) { liveness.record(reading, at: now) }
 
     /// Returns whether no part has hung for `limit`. The next process learns of an entry that has failed this probe.
     package func probe(limit: Duration, at now: Duration) -> RaftProbe {
         let reading = reading
-        let parts = rule.hungParts(in: reading, for: limit, at: now)
+        let parts = liveness.hungParts(in: reading, for: limit, at: now)
         guard !parts.isEmpty else { return RaftProbe(isPassing: true, reason: "the node runs") }
         if parts.contains(.stateMachine), let entry = reading.entry {
             crashes.hungEntry = entry

@@ -19,13 +19,13 @@ struct Readiness {
         /// The autopilot's bounds of the number of voters; nil if it is off.
         var autopilotVoters: ClosedRange<Int>?
         /// The other members whose settings enable the autopilot.
-        var managed: [NodeID] = []
+        var autopilotMembers: [NodeID] = []
     }
 
     /// A voter that has just stopped still has its standing, so a spare waits as long as a promotion (rule M13).
-    private static let spareTime = Duration.seconds(10)
+    private static let spareDelay = Duration.seconds(10)
     /// The longest wait for a report on this node's address. Members that run without `RaftService` send none.
-    private static let reportTime = Duration.seconds(5)
+    private static let addressReportTimeout = Duration.seconds(5)
 
     private(set) var state = MemberState.notMember
     private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
@@ -45,16 +45,16 @@ struct Readiness {
     mutating func record(_ sample: Sample, at now: Duration) {
         let status = sample.status
         var reason: String
-        (state, reason) = judge(sample)
+        (state, reason) = classify(sample)
         if state == .ready, firstReady == nil {
             firstReady = now
         }
         // If all members lag behind one long command, or have a corrupt value, a load balancer must not drop them all.
-        let isExcused = state == .lagging && (firstReady != nil && sample.lagsWithAllOthers || sample.isBeyondRepair)
-        if isExcused {
+        let isExempt = state == .lagging && (firstReady != nil && sample.lagsWithAllOthers || sample.isBeyondRepair)
+        if isExempt {
             reason += ", but no member that serves is ahead of it"
         }
-        probe = RaftProbe(isPassing: state == .ready || isExcused, reason: reason)
+        probe = RaftProbe(isPassing: state == .ready || isExempt, reason: reason)
         updateVote(status)
         spareSince = !hasPassedAsVoter && probe.isPassing && sample.isSpare ? spareSince ?? now : nil
         voterProbe = probe
@@ -68,21 +68,22 @@ struct Readiness {
     private func obstacleAsVoter(_ sample: Sample, at now: Duration) -> String? {
         let status = sample.status
         // Equal disks fill together, and clients must still reach a member to delete data (rule D15).
-        let isExcused = status.isLowOnSpace && !status.assessment.standings.isEmpty && !status.assessment.isWritable
-        guard isExcused || status.standing.stores && status.assessment.standing(of: status.node).stores else {
+        let isExempt = status.isLowOnSpace && !status.assessment.standings.isEmpty && !status.assessment.isWritable
+        guard isExempt || status.standing.stores && status.assessment.standing(of: status.node).stores else {
             return status.isLowOnSpace ? "is low on space" : "does not store new entries in time"
         }
-        let isSpare = hasPassedAsVoter ? sample.autopilotVoters != nil : now - (spareSince ?? now) >= Self.spareTime
+        let isSpare = hasPassedAsVoter ? sample.autopilotVoters != nil : now - (spareSince ?? now) >= Self.spareDelay
         guard hasVote || isSpare else { return "does not vote" }
         if !hasPassedAsVoter, sample.awaitsTolerance {
             return "waits for the autopilot, because the cluster cannot lose a member yet"
         }
         // A node that has moved proves its standing over the connections that it opens itself (rule M8).
-        let judges = sample.others.filter { status.role == .leader || $0.node == status.leader?.id }
-        if judges.isEmpty {
-            let isAwaited = status.membership.members.count > 1 && firstReady.map { now - $0 < Self.reportTime } == true
-            if isAwaited { return "does not know yet whether its recorded address works" }
-        } else if judges.allSatisfy({ $0.unreachableMembers.contains(status.node) }) {
+        let observers = sample.others.filter { status.role == .leader || $0.node == status.leader?.id }
+        if observers.isEmpty {
+            let isReportPending =
+                status.membership.members.count > 1 && firstReady.map { now - $0 < Self.addressReportTimeout } == true
+            if isReportPending { return "does not know yet whether its recorded address works" }
+        } else if observers.allSatisfy({ $0.unreachableMembers.contains(status.node) }) {
             return "cannot be reached at its recorded address"
         }
         return status.assessment.unlinked.contains(status.node)
@@ -101,7 +102,7 @@ struct Readiness {
     }
 
     /// Returns the node's state, and the reason. A known fault can only deny what the standing would grant.
-    private func judge(_ sample: Sample) -> (MemberState, String) {
+    private func classify(_ sample: Sample) -> (MemberState, String) {
         let status = sample.status
         let node = "node \(status.node)"
         if sample.isStopping { return (.stopped, "\(node) is shutting down") }
@@ -189,7 +190,7 @@ extension Readiness.Sample {
 
     /// The learners that the autopilot may promote.
     private var learners: [NodeID] {
-        (managed + [status.node]).filter { status.membership.kind(of: $0) == .learner }.sorted()
+        (autopilotMembers + [status.node]).filter { status.membership.kind(of: $0) == .learner }.sorted()
     }
 
     /// The autopilot's planner on the leader's last assessment; nil without the autopilot or a leader.

@@ -13,7 +13,7 @@ struct OperatorProcedures {
         /// The end of a pause, or the time at which a change of the audit next reads the status.
         var resumeTime: Duration?
         /// Whether the survey that is under way has begun after the first step.
-        var isInSurvey = false
+        var hasJoinedSurvey = false
     }
 
     /// In the order of their arrival.
@@ -21,7 +21,7 @@ struct OperatorProcedures {
 
     var deadline: Duration? { calls.compactMap(\.resumeTime).min() }
     /// Whether a call waits for the survey that is under way.
-    var areInSurvey: Bool { calls.contains(where: \.isInSurvey) }
+    var awaitsSurvey: Bool { calls.contains(where: \.hasJoinedSurvey) }
 
     mutating func begin(_ call: Supervisor.Call, as id: UInt64, _ effects: inout Effects, at now: Duration) {
         let procedure: any Procedure =
@@ -40,7 +40,7 @@ struct OperatorProcedures {
     mutating func cancel(_ id: UInt64, _ effects: inout Effects) {
         guard let call = calls.first(where: { $0.id == id }) else { return }
         if case .submit = call.steps[0] {
-            effects.append(.node(.giveUp(.call(id))))
+            effects.append(.node(.cancel(.call(id))))
         }
         let error = RaftError(.cancelled, "the call was cancelled: see raftctl status", outcome: .unknown)
         finish(id, with: .failure(error), &effects)
@@ -60,17 +60,17 @@ struct OperatorProcedures {
     mutating func joinSurvey() -> Bool {
         for position in calls.indices {
             guard case .survey = calls[position].steps[0] else { continue }
-            calls[position].isInSurvey = true
+            calls[position].hasJoinedSurvey = true
         }
-        return areInSurvey
+        return awaitsSurvey
     }
 
     // MARK: The results of steps
 
     mutating func receive(_ view: ClusterView, _ effects: inout Effects, at time: Supervisor.Time) {
-        for call in calls where call.isInSurvey {
-            update(call.id, &effects, at: time.steady) { call throws(RaftError) in
-                call.isInSurvey = false
+        for call in calls where call.hasJoinedSurvey {
+            update(call.id, &effects, at: time.monotonic) { call throws(RaftError) in
+                call.hasJoinedSurvey = false
                 return try call.procedure.plan(on: view, at: time)
             }
         }

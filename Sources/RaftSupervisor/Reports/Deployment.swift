@@ -43,7 +43,9 @@ package struct Deployment: Hashable, Codable, Sendable {
     }
 
     private var nameWithoutID: Substring? {
-        guard let name = Self.word(name), name.hasSuffix("@\(node)") || name.hasSuffix("-\(node)") else { return nil }
+        guard let name = Self.shellSafe(name), name.hasSuffix("@\(node)") || name.hasSuffix("-\(node)") else {
+            return nil
+        }
         return name.dropLast("\(node)".count)
     }
 
@@ -70,24 +72,24 @@ package struct Deployment: Hashable, Codable, Sendable {
     var freeSpace: String { kubectl("exec \(pod) -- df -h") ?? "df -h" }
 
     /// The name of the daemon for a command line.
-    var daemon: String { Self.word(program) ?? "raftd" }
+    var daemon: String { Self.shellSafe(program) ?? "raftd" }
 
     private var isSystemd: Bool { manager == .systemd || manager == .systemdUser }
-    private var pod: String { Self.word(name) ?? "POD_OF_NODE_\(node)" }
+    private var pod: String { Self.shellSafe(name) ?? "POD_OF_NODE_\(node)" }
 
     private func systemd(_ tool: String, _ arguments: String) -> String? {
         guard isSystemd else { return nil }
-        let unit = Self.word(name) ?? "UNIT_OF_NODE_\(node)"
+        let unit = Self.shellSafe(name) ?? "UNIT_OF_NODE_\(node)"
         return "\(tool)\(manager == .systemdUser ? " --user" : "") \(arguments) \(unit)"
     }
 
     private func kubectl(_ arguments: String) -> String? {
         guard manager == .kubernetes else { return nil }
-        return "kubectl \(Self.word(namespace).map { "--namespace \($0) " } ?? "")\(arguments)"
+        return "kubectl \(Self.shellSafe(namespace).map { "--namespace \($0) " } ?? "")\(arguments)"
     }
 
     /// Returns a name only if it is one plain word for a shell, and not an option, because people paste commands.
-    private static func word(_ name: String?) -> String? {
+    private static func shellSafe(_ name: String?) -> String? {
         guard let name, (1...128).contains(name.utf8.count), name.first != "-" else { return nil }
         return name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.@".contains($0)) } ? name : nil
     }

@@ -26,7 +26,7 @@ package struct HostState: Sendable {
     /// The name of a gateway that is closed; nil if all are open.
     var closedGateway: String? { gateways.filter { !$0.value }.keys.min() }
 
-    func complete(_ report: inout MemberReport) {
+    func populate(_ report: inout MemberReport) {
         let open = gateways.filter(\.value).keys.sorted()
         report.openGateways = open.isEmpty ? nil : open
         report.founders = founders

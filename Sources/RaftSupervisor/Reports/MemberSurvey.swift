@@ -7,7 +7,7 @@ import RaftMembership
 /// when all have answered or the time is up, a second sample that completes the view.
 struct MemberSurvey {
     enum Progress {
-        case ask([NodeID])
+        case requestReports([NodeID])
         case complete(ClusterView)
     }
 
@@ -67,13 +67,13 @@ struct MemberSurvey {
     }
 
     /// Takes the next step with a sample of this node; nil if the survey has not asked for that sample.
-    /// - Parameter isAwaited: Whether an operator waits for the survey.
+    /// - Parameter hasWaitingCall: Whether an operator waits for the survey.
     mutating func advance(
-        with own: MemberReport, connected: Set<NodeID>, isAwaited: Bool, at now: Duration
+        with own: MemberReport, connected: Set<NodeID>, hasWaitingCall: Bool, at now: Duration
     ) -> Progress? {
         switch phase {
         case .idle, .waiting: return nil
-        case .firstSample: return ask(among: connected, own: own, isAwaited: isAwaited, at: now)
+        case .firstSample: return requestReports(among: connected, own: own, hasWaitingCall: hasWaitingCall, at: now)
         case .secondSample:
             phase = .idle
             // The last report of a leader that hangs must not hide that this node has given up on it.
@@ -84,8 +84,8 @@ struct MemberSurvey {
         }
     }
 
-    private mutating func ask(
-        among connected: Set<NodeID>, own: MemberReport, isAwaited: Bool, at now: Duration
+    private mutating func requestReports(
+        among connected: Set<NodeID>, own: MemberReport, hasWaitingCall: Bool, at now: Duration
     ) -> Progress {
         let status = own.status
         // A node that is behind may not know all members yet.
@@ -96,7 +96,7 @@ struct MemberSurvey {
         // Reports are a third of what an idle node costs, and the standings show faults without them. So while a
         // healthy cluster is idle and nobody waits, every second survey reuses the last ones.
         let activity = received.reduce(status.commitIndex.rawValue &+ own.reads) { $0 &+ $1.report.reads }
-        let isIdle = askedAtActivity.take() == activity && !isAwaited
+        let isIdle = askedAtActivity.take() == activity && !hasWaitingCall
         if isIdle, status.assessment.isHealthy, own.state == .ready, asked.isSubset(of: received.map(\.id)) {
             phase = .idle
             return .complete(ClusterView(own: own, others: reports()))
@@ -106,6 +106,6 @@ struct MemberSurvey {
             unanswered[id] = now
         }
         phase = .waiting
-        return .ask(asked.sorted())
+        return .requestReports(asked.sorted())
     }
 }

@@ -58,12 +58,12 @@ extension MemberReport {
             report.status.membership = Membership()
             report.status.assessment = Assessment()
         }
-        report.status.halt?.reason = status.halt?.reason.shortened ?? ""
+        report.status.halt?.reason = status.halt?.reason.truncated ?? ""
         return report
     }
 }
 
 extension String {
     /// The first 1,000 bytes, so that a report stays small.
-    var shortened: String { String(decoding: utf8.prefix(1000), as: UTF8.self) }
+    var truncated: String { String(decoding: utf8.prefix(1000), as: UTF8.self) }
 }

@@ -47,9 +47,9 @@ struct EntrySkipping: Procedure {
             }
             return withdraw(in: own.term, because: nil)
         case .starting, .requested:
-            stage = .collecting(deadline: time.steady + Self.promiseTimeout)
+            stage = .collecting(deadline: time.monotonic + Self.promiseTimeout)
             return steps(on: view, isOverdue: false)
-        case .collecting(let deadline): return steps(on: view, isOverdue: time.steady >= deadline)
+        case .collecting(let deadline): return steps(on: view, isOverdue: time.monotonic >= deadline)
         case .withdrawn where skips.decided.contains(index):
             throw RaftError(.changeRejected, "entry \(index) is skipped already: propose its command again instead")
         case .withdrawn(let reason?):

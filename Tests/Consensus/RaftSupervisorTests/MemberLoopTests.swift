@@ -15,7 +15,7 @@ struct MemberLoopTests {
     }
 
     private func givesUp(_ effects: [Supervisor.Effect]) -> Bool {
-        effects.contains { if case .node(.giveUp) = $0 { true } else { false } }
+        effects.contains { if case .node(.cancel) = $0 { true } else { false } }
     }
 
     @Test("A change without a result is given up after a minute, and the autopilot goes on (M13)")

@@ -53,7 +53,7 @@ struct ProcedureTests {
         @discardableResult
         mutating func finishSurvey() -> [String] {
             let view = ClusterView(own: MemberReport(status, state: .ready), others: [])
-            return step { $0.receive(view, &$1, at: Supervisor.Time(steady: .zero, ofDay: 1)) }
+            return step { $0.receive(view, &$1, at: Supervisor.Time(monotonic: .zero, timeOfDay: 1)) }
         }
 
         /// Answers the pending request for the status, and waits until the next one.
@@ -120,7 +120,7 @@ struct ProcedureTests {
         original.status.lastIndex = isBehind ? 5 : 6
         original.isCorrupt = isCorrupt
         let view = ClusterView(own: own, others: [original])
-        let steps = try? StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(steady: .zero, ofDay: 1))
+        let steps = try? StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(monotonic: .zero, timeOfDay: 1))
         #expect((steps != nil) == (isCorrupt || isBehind))
     }
 
@@ -133,7 +133,7 @@ struct ProcedureTests {
         own.status.copiedAt = 6
         original.status.member = Member(id: 2, incarnation: 1)
         let view = ClusterView(own: own, others: [original])
-        #expect(try StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(steady: .zero, ofDay: 1)).count > 1)
+        #expect(try StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(monotonic: .zero, timeOfDay: 1)).count > 1)
     }
 
     @Test(
@@ -152,7 +152,7 @@ struct ProcedureTests {
     func cancellation() throws {
         var leader = try Leader()
         _ = leader.keepUntilCompaction()
-        #expect(leader.step { $0.cancel(1, &$1) } == ["giveUp", "answer"])
+        #expect(leader.step { $0.cancel(1, &$1) } == ["cancel", "answer"])
         #expect(leader.complete(.success(.done)).isEmpty)
         #expect(leader.calls.deadline == nil)
     }

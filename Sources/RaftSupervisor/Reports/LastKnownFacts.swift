@@ -2,7 +2,7 @@ import RaftCore
 import RaftMembership
 
 /// The facts for operators that a node keeps when the member that has reported them is gone.
-struct ClusterMemory {
+struct LastKnownFacts {
     private(set) var times = MaintenanceTimes()
     private var deployments: [NodeID: Deployment] = [:]
     private var snapshots: UInt64 = 0
@@ -19,7 +19,7 @@ struct ClusterMemory {
     mutating func recordArchive(upTo time: UInt64) { times.archive = max(times.archive ?? 0, time) }
 
     /// Learns from the reports in a view, and returns that view with all that is known.
-    mutating func complete(_ view: ClusterView, at time: UInt64) -> ClusterView {
+    mutating func merge(_ view: ClusterView, at time: UInt64) -> ClusterView {
         let own = view.own.status
         for report in view.others where report.status.cluster == own.cluster {
             let node = report.status.node
