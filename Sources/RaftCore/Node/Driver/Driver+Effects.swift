@@ -1,7 +1,7 @@
 import RaftMembership
 import RaftTracing
 
-// Passes each piece of mail, and each effect of the engine, to the part that owns it.
+// Dispatches mail and the engine's effects to the components that own them.
 extension Driver {
     /// Handles all input except messages of peers, proposals and reads.
     func handle(_ mail: Mail) {
@@ -9,7 +9,7 @@ extension Driver {
         case .peer(.connected(let id, _)): health.inform(id)
         case .peer(.disconnected(let id)): health.disconnected(from: id)
         case .condition, .probation, .libraryChanged: health.requestReview()
-        // After a pause of this process, the last review may claim what has long expired.
+        // After a pause of this process, the last review may report a standing that has long expired.
         case .status, .metrics, .vitals: reviewHealth()
         default: break
         }
@@ -38,7 +38,7 @@ extension Driver {
                     stopIfRolledBack()
                 }
             case .readReturned(let read):
-                // A read of any age may have been admitted before the halt was known.
+                // A stale read may have been admitted before the halt was known.
                 let mayRetry = read.kind == .anyAge && !read.acceptsHalt && calls.isReadableWhileHalted(&engine)
                 if let input = calls.admit(read, as: mayRetry ? .anyAge : .linearizable, &engine, at: now) {
                     step(input)
@@ -76,7 +76,7 @@ extension Driver {
         }
     }
 
-    /// Gives the input of a call to the engine, unless a part must check something first.
+    /// Steps the engine with a call's input, unless a component must first test addresses or verify a snapshot.
     private func startCall(_ input: Input) {
         switch input {
         case .bootstrapRequested(_, let members) where host.addresses.configured.isEmpty:
@@ -109,7 +109,7 @@ extension Driver {
 
         case .takeSnapshot(let order, let snapshot): snapshots.takeSnapshot(snapshot, order: order, &engine)
         case .restore(let snapshot):
-            // The snapshot's last entry is committed, so its term also decides the proposals behind it.
+            // The snapshot's last entry is committed, so its term also resolves the proposals behind it.
             decideProposals(through: snapshot.last.index)
             calls.willRestore(through: snapshot.last.index)
             do { try snapshots.restore(snapshot, &engine) } catch { fail(error) }

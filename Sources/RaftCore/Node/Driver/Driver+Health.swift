@@ -8,7 +8,7 @@ extension Driver {
         reviewHealth()
     }
 
-    /// Records the report of a peer, and tells the engine what it waits for.
+    /// Records a peer's standing, and tells the engine that a doubted peer stores, or how far a learner has applied.
     @inline(never)
     func receive(_ report: StandingReport, from sender: Member) {
         health.receive(report, from: sender, &engine, at: now)
@@ -20,7 +20,7 @@ extension Driver {
         }
     }
 
-    /// Brings this node's standing and its assessment of the cluster up to date, and sends the reports that are due.
+    /// Updates this node's standing and its assessment of the cluster, and sends the reports that are due.
     func reviewHealth() {
         let obstacle = calls.forwarder.permit.lastingObstacle(&engine)
         health.isUnlinked = obstacle?.isMissingLink == true
@@ -56,9 +56,9 @@ extension Driver {
         return Admission.admitsWrites(conditions)
     }
 
-    /// Returns whether a write lock has been held for long, and keeps another writer waiting.
+    /// Returns whether a write lock has blocked another writer for long enough to count as an outage.
     private func stallsWriters(_ lock: RaftStatus.WriteLock) -> Bool {
-        // A lone transaction harms nobody, and usually loses the lock as soon as a writer arrives (P11).
+        // An uncontended lock blocks nobody, and is usually revoked as soon as a writer arrives (P11).
         guard lock.waitingRequests + lock.waitingCommands > 0 else { return false }
         // The last deadline of the health limit is left for the reports.
         return lock.heldFor.nanoseconds > 2 * engine.options.healthDeadline

@@ -1,8 +1,8 @@
 import RaftMembership
 
-// The decisions that a leader makes outside its engine. Each reads the engine, and returns to it as an ordinary input.
+// The decisions that a leader makes outside its engine. Each reads the engine, and feeds it an ordinary input.
 extension Driver {
-    /// Tells a leader's engine what its heartbeats must announce, and whether the log's time runs (rules W9, K3).
+    /// Tells a leader's engine what its heartbeats must announce, and whether log time advances (rules W9, K3).
     @inline(never)
     func announceAdmission() {
         guard engine.role == .leader, !engine.hasFailed else { return }
@@ -29,7 +29,7 @@ extension Driver {
     }
 
     /// Completes a switch of the library (rule C17), appends a pulse (rule H5), and transfers leadership to a better
-    /// leader (rule T3), if it is time for them. Runs on a leader, with each alarm.
+    /// leader (rule T3), if they are due. Runs on a leader, with each alarm.
     @inline(never)
     func runPolicies() {
         if let begin = library.switchToComplete(&engine) {

@@ -6,7 +6,7 @@ extension Driver {
     /// Whether this node's executable is known not to be the established release (rule H7).
     var runsOtherRelease: Bool { engine.membership.audit.isOtherRelease(health.probation.executable) }
 
-    /// Stops or resumes all that comes from the state, as the configuration in effect says, and reports a divergence.
+    /// Enters or leaves quarantine according to the current configuration, and logs a new divergence.
     func updateQuarantine() {
         if applyQueue.gate.isQuarantined != engine.isQuarantined {
             applyQueue.gate.isQuarantined = engine.isQuarantined
@@ -29,7 +29,7 @@ extension Driver {
             fields: [.index(index.rawValue)])
     }
 
-    /// Passes a change of the skips to the applier, before any entry that was committed with it.
+    /// Sends changed skip orders to the applier, before any entry that was committed with it.
     @inline(never)
     func updateSkipOrders() {
         let orders = SkipOrders(engine.configurations)
@@ -38,7 +38,7 @@ extension Driver {
         applyQueue.submit(.skips(orders), &engine)
     }
 
-    /// Passes a part of a leader's snapshot to the engine, marked as a copy. The mark becomes durable in the
+    /// Passes a chunk of a leader's snapshot to the engine, with `copiedAt` set. That index becomes durable in the
     /// transaction that installs the snapshot, and later snapshots of this node inherit it.
     @inline(never)
     func receiveSnapshot(_ envelope: Envelope) {

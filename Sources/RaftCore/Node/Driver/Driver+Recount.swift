@@ -2,7 +2,8 @@ import RaftMembership
 
 extension Driver {
     /// Recounts the bytes, calls and reservations of this node. None of its queues may run meanwhile.
-    /// - Parameter isIdle: Whether all entries are applied and no call waits, so that nothing may be reserved either.
+    /// - Parameter isIdle: Whether all entries are applied and no call is pending, so that nothing may be reserved
+    ///   either.
     package func recount(isIdle: Bool) -> Recount {
         var recount = Recount()
         engine.log.cache.recount(into: &recount)

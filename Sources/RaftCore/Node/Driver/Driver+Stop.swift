@@ -4,14 +4,15 @@ import RaftMembership
 extension Driver {
     /// Announces the shutdown, and hands over this node's vote and leadership (rule M15). Any thread may call this.
     /// - Parameters:
-    ///   - timeout: The time limit in nanoseconds.
+    ///   - timeout: The timeout in nanoseconds.
     ///   - completion: Runs when the node may stop, with what it could not hand over. It must not block.
     package func handOver(within timeout: UInt64, completion: @escaping @Sendable (_ failure: String?) -> Void) {
         mailbox.post(.condition { $0.fitness.isStopping = true })
         mailbox.post(.handOver(ShutdownPolicy(within: timeout, at: host.environment.now()), completion))
     }
 
-    /// Carries out one decision of the policy. It polls, so that a running node's iterations need no check for it.
+    /// Carries out one decision of the shutdown policy. It polls, so that a running node's iterations need no check for
+    /// it.
     @inline(never)
     func continueHandover(_ policy: ShutdownPolicy, _ completion: @escaping @Sendable (String?) -> Void) {
         guard phase == .running else { return completion(nil) }
@@ -25,20 +26,20 @@ extension Driver {
         host.environment.driverQueue.schedule(next, at: now + ShutdownPolicy.interval)
     }
 
-    /// Requests an orderly stop of the node. Any thread may call this; `completion` runs when storage is closed.
+    /// Requests a clean shutdown of the node. Any thread may call this; `completion` runs when storage is closed.
     package func requestStop(_ completion: @escaping @Sendable () -> Void) { mailbox.post(.stop(completion)) }
 
     /// Drops the driver without a shutdown, like a crash of its process. For simulations, on the driver's queue.
     package func discard() { mailbox.discard() }
 
-    /// Stops the queues of the parts, after the stop or instead of the start. Any thread may call this.
+    /// Stops the components' queues, after a shutdown or a failed start. Any thread may call this.
     func stopQueues() {
         applyQueue.stop()
         host.storage.stopWatch()
         snapshots.stop()
     }
 
-    /// Stops the node after a failure. It still answers calls for its status, until it is shut down.
+    /// Stops the node after a failure. It still answers status requests, until it is shut down.
     func fail(_ failure: NodeFailure) {
         guard phase == .running else { return }
         applyQueue.passEntries(&engine)
@@ -50,7 +51,7 @@ extension Driver {
         onFailure(RaftError(failure.code, failure.reason))
     }
 
-    /// Stops a node that has found a later run of its own (rule M10), once its log has caught up.
+    /// Stops a node whose data was rolled back, as a later run of it proves (rule M10), once its log has caught up.
     ///
     /// The node keeps its vote. So it first regains the committed entries, some of which it may have acknowledged.
     func stopIfRolledBack() {
@@ -76,14 +77,14 @@ extension Driver {
         observer.stopped()
         calls.closeForShutdown()
         snapshots.cancel()
-        // A rollback must not halt because it replays the log to another state than a faulty release had (H7).
+        // After a downgrade, a replay that diverges from a faulty release's checkpoint must not halt the node (H7).
         let isTrusted = !engine.isQuarantined && !runsOtherRelease
         // Close storage after the applier's last request: nothing uses storage then.
         applyQueue.submit(
             .finish(savesCheckpoint: isTrusted) { [storage = host.storage] in storage.close(completion) }, &engine)
     }
 
-    /// Stops the driver after its last iteration, and answers the calls that have arrived meanwhile.
+    /// Closes the mailbox after the last iteration, and completes the calls that are still in it.
     func completeShutdown() {
         let metrics = metrics(at: now)
         observer.keep(final: metrics)

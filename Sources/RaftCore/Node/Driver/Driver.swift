@@ -8,7 +8,7 @@ import RaftTracing
 /// |---|---|
 /// | `NodeHost` | storage, transport, and what is known about peers |
 /// | `AdmissionControl` | appends, holds, forwards or rejects each command |
-/// | `PendingCalls` | keeps the calls that wait, sends forwarded commands, and completes the calls that fail |
+/// | `PendingCalls` | tracks pending calls, sends forwarded commands, and completes failed calls |
 /// | `WriteLockQueue` | grants the write lock to one caller at a time |
 /// | `ApplyQueue` | passes committed entries and reads to the state machine |
 /// | `SnapshotService` | takes, sends, receives and restores snapshots |
@@ -38,7 +38,7 @@ package final class Driver: Job, @unchecked Sendable {
     let mailbox: Mailbox
     let onFailure: @Sendable (RaftError) -> Void
 
-    // Exclusivity needs no check at run time, here and in the parts, because nothing that `run` calls can reach the
+    // Exclusivity needs no runtime check, here and in the components, because nothing that `run` calls can reach the
     // driver except through the mailbox. The check would cost more than the work itself.
     @exclusivity(unchecked) package internal(set) var engine: RaftEngine
     @exclusivity(unchecked) var phase = Phase.running
@@ -52,7 +52,7 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) var library: LibraryPolicy
     /// Whether this node is quarantined, or states have diverged without a majority (rule H4).
     @exclusivity(unchecked) var isDiverged = false
-    /// The skips that the applier was last given (rule C22).
+    /// The skip orders that were last sent to the applier (rule C22).
     @exclusivity(unchecked) var skipOrders = SkipOrders()
     /// The process that proves a rollback of this node's data, and the leader's commit index when it was found.
     @exclusivity(unchecked) var rollbackEvidence: (run: MemberRun, leaderCommit: LogIndex)?
@@ -133,7 +133,7 @@ package final class Driver: Job, @unchecked Sendable {
 
     package func run() {
         var start = Instant.distantFuture
-        // Limited, so that an event loop that also serves sockets can do its other work.
+        // Bounded, so that the driver does not starve the sockets on its event loop.
         for _ in 0..<16 {
             let drained = mailbox.drain(into: &contents)
             if drained == .empty { return }
@@ -148,7 +148,7 @@ package final class Driver: Job, @unchecked Sendable {
         host.environment.driverQueue.schedule(mailbox)
     }
 
-    /// Resumes after the event loop has read its sockets (rule P6).
+    /// Reschedules the driver for after the event loop has read its sockets (rule P6).
     @inline(never)
     private func yieldToEventLoop() {
         let environment = host.environment
@@ -169,7 +169,7 @@ package final class Driver: Job, @unchecked Sendable {
         }
         repeat {
             executeEffects()
-            // Send requests before waking the disk's thread, which may take this thread's core.
+            // Send requests before waking the storage thread, which may preempt this one.
             if !host.storage.isInline { host.transport.flush() }
             flushStorage()
             executeEffects()
@@ -209,7 +209,7 @@ package final class Driver: Job, @unchecked Sendable {
         }
         while let envelope = contents.messages.popLast() { receive(envelope) }
         if !contents.proposals.isEmpty {
-            // Earlier orders must not concern the calls that begin to wait now.
+            // Earlier orders must not affect the calls that become pending now.
             if !engine.effects.orders.isEmpty { executeEffects() }
             admission.propose(&contents.proposals, &engine, at: now)
             contents.proposals.clear()
@@ -232,10 +232,11 @@ package final class Driver: Job, @unchecked Sendable {
         if engine.isReadRequestDue { step(.readRequestDue) }
     }
 
-    /// Makes sure that a read of any age sees the state with which this node has caught up (rule R8).
+    /// Ensures that a stale read sees the state with which this node has caught up (rule R8).
     private func prepareStaleRead() {
         if engine.isCatchUpUnrecorded { step(.commitRecordDue) }
-        // The read goes straight to the state machine. At a start it would overtake the snapshot and the log.
+        // The read goes straight to the state machine. At startup it would overtake the snapshot restore and the log
+        // replay.
         if !engine.effects.orders.isEmpty { executeEffects() }
     }
 
@@ -284,7 +285,7 @@ package final class Driver: Job, @unchecked Sendable {
         }
     }
 
-    /// Decides the proposals of earlier leaderships by the committed entries up to `index` (rule W2).
+    /// Resolves the proposals of earlier terms from the committed entries up to `index` (rule W2).
     @inline(never)
     func decideProposals(through index: LogIndex) {
         let lost = calls.decide(through: index, engine, at: now)
@@ -297,7 +298,7 @@ package final class Driver: Job, @unchecked Sendable {
         observeStep(input)
     }
 
-    /// Applies a change to the condition of this node, and gives the result to the engine if it is new.
+    /// Applies a change to the condition of this node, and steps the engine if the condition has changed.
     @inline(never)
     func updateCondition(_ change: (inout NodeCondition) -> Void) {
         var condition = engine.condition
@@ -306,7 +307,7 @@ package final class Driver: Job, @unchecked Sendable {
         step(.conditionChanged(condition))
     }
 
-    /// Shows the last step of the engine to tracing and to a simulation.
+    /// Reports the engine's last step to tracing and the simulator, or else checks the engine's invariants.
     @inline(__always)
     private func observeStep(_ input: @autoclosure () -> Input) {
         if observer.isWatchingSteps { observer.stepped(&engine, after: input()) } else { engine.checkInvariants() }
@@ -343,7 +344,7 @@ package final class Driver: Job, @unchecked Sendable {
         host.transport.send(envelope)
     }
 
-    /// Writes all pending batches to storage as one group: on storage's queue, or here if commits return at once.
+    /// Writes all pending batches as one group commit: on the storage queue, or inline if commits never block.
     func flushStorage() {
         guard !engine.effects.writes.isEmpty else { return }
         engine.drainWrites(into: &currentEffects)
@@ -369,11 +370,11 @@ package final class Driver: Job, @unchecked Sendable {
         }
     }
 
-    /// Carries out the steps of the write lock (rule P11).
+    /// Advances the write lock until it must wait (rule P11).
     @inline(never)
     private func advanceWriteLock() {
         while true {
-            // Earlier orders must not concern the calls that begin to wait now.
+            // Earlier orders must not affect the calls that become pending now.
             executeEffects()
             let next = lock.nextStep(&engine, at: now)
             announceAdmission()
@@ -388,7 +389,7 @@ package final class Driver: Job, @unchecked Sendable {
         }
     }
 
-    /// Sends the commands of waiting calls to the leader.
+    /// Forwards the commands of pending calls to the leader.
     private func forwardCommands() {
         calls.failOverdue(&engine, at: now)
         // A leader that yields would drop its own commands, and they would count as sent (T4, W8).
@@ -428,7 +429,7 @@ private struct Alarm {
         job = ClosureJob(onExpiry)
     }
 
-    /// Sets the timer to `instant`, unless it is already set to an earlier time.
+    /// Arms the timer for `instant`, unless it already has an earlier deadline.
     mutating func set(_ instant: Instant) {
         guard instant < deadline else { return }
         deadline = instant

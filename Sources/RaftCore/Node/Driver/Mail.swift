@@ -7,7 +7,7 @@ enum Mail: Sendable {
     case input(Input)
     /// A change to one part of the node's condition, from the component that measures it.
     case condition(@Sendable (inout NodeCondition) -> Void)
-    /// A change to what the node knows about its release (rule H7).
+    /// A change to the probation of the node's release (rule H7).
     case probation(@Sendable (inout Probation) -> Void)
     /// The state machine has reached a state with this use of libraries (rule C17).
     indirect case libraryChanged(LibraryUse?)
@@ -22,18 +22,18 @@ enum Mail: Sendable {
     indirect case callFailed(CallID, String)
     /// A request for the applier, from the worker that restores snapshots.
     indirect case apply(ApplyRequest)
-    /// The applier needs `goOn` after this number of nanoseconds, because its disk has this problem.
+    /// The applier must retry after this backoff in nanoseconds, because its disk has this problem.
     indirect case retryApply(UInt64, String)
-    /// The applier needs this entry, which is not in the log any more.
+    /// The applier needs this entry, which the log no longer has.
     case entryMissing(LogIndex)
     /// The replicated state knows this process of the node, which the node's data does not (rule M10).
     indirect case laterRunFound(MemberRun)
-    /// This read could not run. Either the lease has expired, so that a quorum must confirm the read (rule R4), or the
-    /// state machine has halted.
+    /// The applier has returned this read without running it. Either the lease has expired, so that a quorum must
+    /// confirm the read (rule R4), or the state machine has halted.
     case readReturned(StateMachineRead)
-    /// It is time to measure the disk of the state, if that is on disk (rule D15).
+    /// A measurement of the free space for an on-disk state is due (rule D15).
     case measureDisk
-    /// A call asks for a view of an on-disk state, for a backup.
+    /// A call requests a view of an on-disk state, for a backup.
     indirect case backupView(BackupViewRequest)
     /// The command of the state machine's timer has completed, or was not proposed.
     indirect case timerCompleted(TimerOutcome)
@@ -46,7 +46,7 @@ enum Mail: Sendable {
     indirect case subscribe(Subscriber, id: UInt64)
     case unsubscribe(id: UInt64)
     case alarm
-    /// Asks each part of the node to report that it is alive.
+    /// A liveness ping, which each part of the node counts.
     case beat
     /// The next decision of a graceful shutdown is due. The closure runs when the node may stop (rule M15).
     indirect case handOver(ShutdownPolicy, @Sendable (_ failure: String?) -> Void)
@@ -77,7 +77,7 @@ struct NodeFailure: Error {
     let event: EventKind
     /// The code of the error that callers get.
     let code: RaftError.Code
-    /// The fault of its data or its disk; nil if the node has found a violated rule, or an error without a code.
+    /// The code of the storage error; nil if the node has found a violated rule, or an error without a code.
     let cause: StorageError.Code?
 
     init(_ reason: String, as event: EventKind, code: RaftError.Code = .failed, cause: StorageError.Code? = nil) {

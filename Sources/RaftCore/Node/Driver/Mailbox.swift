@@ -3,7 +3,7 @@ import Synchronization
 
 /// The driver's inbox: one lock, and one array for each kind of input. Any thread may post.
 ///
-/// A post wakes the driver only if it is idle, and the driver takes everything at once, except for a burst of large
+/// A post wakes the driver only if it is idle, and the driver drains all input at once, except for a burst of large
 /// proposals. A call fails here if the inbox is full or the node has stopped.
 ///
 /// `@unchecked Sendable`: `consumer` is set before the mailbox is scheduled for the first time, and after that only its
@@ -21,10 +21,10 @@ final class Mailbox: Job, @unchecked Sendable {
         var isEmpty: Bool { messages.isEmpty && mail.isEmpty && proposals.isEmpty && reads.isEmpty }
     }
 
-    /// The share of the queued input that one iteration of the driver received.
+    /// The result of a drain: whether it found input, and whether it deferred some to a later iteration.
     enum DrainResult { case empty, partial, complete }
 
-    /// The bytes of proposals after which the others wait for the next iteration (rule P6).
+    /// The budget of proposal bytes for one iteration; further proposals are deferred (rule P6).
     static var bytesPerIteration: Int { 2 << 20 }
 
     private struct State {
@@ -41,7 +41,8 @@ final class Mailbox: Job, @unchecked Sendable {
             return !isScheduled
         }
 
-        /// Takes back the proposals for later iterations. A batch stays whole, so that a rejection leaves no gap in it.
+        /// Requeues the proposals that exceed the budget. A batch is never split, so that a rejection leaves no gap in
+        /// it.
         @inline(never)
         mutating func deferExcess(of proposals: inout [Proposal]) {
             var count = 0
@@ -75,7 +76,7 @@ final class Mailbox: Job, @unchecked Sendable {
         self.queue = queue
     }
 
-    /// The number of messages, calls and reports that wait.
+    /// The number of queued messages, calls and reports.
     var count: Int { state.withLock { $0.contents.count } }
 
     /// The number of messages that were dropped because the mailbox was full.
@@ -162,7 +163,7 @@ final class Mailbox: Job, @unchecked Sendable {
 
     private enum PostResult { case wake, queued, full, closed }
 
-    /// Does the part of a post that must not hold the lock.
+    /// Schedules the driver or rejects the call, which must happen outside the lock.
     @inline(__always)
     private func finish(_ result: PostResult, reject: (RaftError) -> Void) {
         switch result {
@@ -175,7 +176,7 @@ final class Mailbox: Job, @unchecked Sendable {
 
     // MARK: The driver
 
-    /// Lets `consumer` run from now on whenever there is input, and keeps it in memory until `close`.
+    /// Schedules `consumer` from now on whenever there is input, and retains it until `close`.
     func open(for consumer: any Job) {
         self.consumer = consumer
         queue.schedule(self)
