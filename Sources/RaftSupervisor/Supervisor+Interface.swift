@@ -1,23 +1,23 @@
 package import RaftCore
 package import RaftMembership
 
-// What a runner tells the supervisor, and what it does for it.
+// The inputs that a runner feeds the supervisor, and the effects that it carries out.
 extension Supervisor {
     package enum Input: Sendable {
-        /// ``Supervisor/deadline`` has come. An early or a late one does no harm.
+        /// ``Supervisor/deadline`` has passed. A spurious or late wake-up is harmless.
         case deadline
         case hostChanged(HostState)
         /// Starts or stops discovery and the autopilot.
         case setManagesMembers(Bool)
 
-        /// Another node wants a report.
+        /// A peer requests a report.
         case reportRequested(by: NodeID)
-        /// Another node has answered. Its report is nil if it cannot be decoded: consensus does not need it.
+        /// A peer has replied. Its report is nil if it cannot be decoded: consensus does not need it.
         case reported(MemberReport?, by: NodeID)
 
         /// An operator calls. The runner chooses the id, and gets one ``Effect/answer(_:_:)`` for it.
         case called(Call, id: UInt64)
-        /// The operator has left, so the call submits no further step (rule N3).
+        /// The operator has cancelled or disconnected, so the call submits no further step (rule N3).
         case cancelled(id: UInt64)
 
         // The results of effects.
@@ -35,10 +35,10 @@ extension Supervisor {
         /// Call `Raft.perform(_:post:)`.
         case node(NodeAction)
 
-        /// Ask these nodes for their reports. Requests and reports may be lost.
+        /// Request reports from these nodes. Requests and reports may be lost.
         case requestReports([NodeID])
         case send(MemberReport, to: [NodeID])
-        /// Adopt an archiver's report that another member knows, if it is later.
+        /// Adopt an archiver's report that another member has relayed, if it is newer.
         case mergeArchiver(ArchiverStatus)
 
         /// Answer readiness probes with this value, and give the statuses to ``LivenessProbe/record(_:others:)``.
@@ -52,7 +52,7 @@ extension Supervisor {
 
         /// Write the state to a file for diagnosis, and then step with ``Input/stateSetAside``.
         case setStateAside(foundAt: LogIndex)
-        /// Run a round of discovery. The given answers need no probe while their nodes stay connected.
+        /// Run a round of discovery. The given answers are cached, and need no probe while their nodes stay connected.
         case discover(reusing: [String: DiscoveredNode], for: Requester)
         /// Answer the probes of other nodes' discovery with these findings.
         case publishFindings(DiscoveryFindings)
@@ -81,7 +81,7 @@ extension Supervisor {
 
         /// Submit a request, whose result is ``Input/completed(_:_:)``. Each requester has at most one.
         case submit(Request, for: Requester)
-        /// Cancel a membership change or a bootstrap, as far as that is still possible. It completes all the same.
+        /// Cancel a membership change or a bootstrap, as far as that is still possible. It completes in any case.
         case cancel(Requester)
     }
 
@@ -102,7 +102,7 @@ extension Supervisor {
 
     /// A call of an operator.
     package enum Call: Sendable {
-        /// Asks all members for their reports. Callers that come during one survey share the next.
+        /// Asks all members for their reports. Calls that arrive during one survey are coalesced into the next.
         case survey
         /// `raftctl verify --keep`, on the leader.
         case keepState(of: NodeID)

@@ -7,13 +7,13 @@ import RaftTracing
 ///
 /// Like the engine, it is a value that only ``step(_:at:)`` changes, and has no clock, thread or I/O. It only logs. A
 /// *runner* feeds it inputs, carries out its effects in order, and steps it again at ``deadline``. `RaftService` has
-/// one runner and the simulator another, so the simulator judges the code that runs in production.
+/// one runner and the simulator another, so the simulator tests the code that runs in production.
 package struct Supervisor: Sendable {
     /// The time of a step.
     package struct Time: Sendable {
-        /// The time on a steady clock.
+        /// The time on a monotonic clock.
         let monotonic: Duration
-        /// The time in milliseconds since 1970.
+        /// The wall-clock time in milliseconds since 1970.
         let timeOfDay: UInt64
 
         package init(monotonic: Duration, timeOfDay: UInt64) {
@@ -22,7 +22,7 @@ package struct Supervisor: Sendable {
         }
     }
 
-    /// The time between two surveys of a node that is not ready or has a closed gateway, so that it soon sees a change.
+    /// The survey interval of a node that is not ready or has a closed gateway, so that it soon sees a change.
     private static let unreadySurveyInterval = Duration.milliseconds(250)
     private static let pingInterval = Duration.seconds(2)
 
@@ -36,11 +36,11 @@ package struct Supervisor: Sendable {
     private var isSampling = false
     /// The status in the last sample.
     private var status: RaftStatus?
-    /// The nodes that get a report after the next sample.
+    /// The peers that get a report after the next sample.
     private var peersAwaitingReport: Set<NodeID> = []
     /// The end of the last survey, and whether the node was ready then.
     private var lastSurvey = (end: Duration.zero, wasReady: true)
-    /// The time of the next survey at the fixed rate.
+    /// The time of the next periodic survey, which runs once a second.
     private var nextPeriodicSurvey = Duration.zero
     private var nextPing: Duration?
 
@@ -66,7 +66,7 @@ package struct Supervisor: Sendable {
         autopilot = discovery?.autopilot.map { AutopilotLoop($0, tracer: tracer) }
     }
 
-    /// The time on the steady clock at which the runner must step with ``Input/deadline``.
+    /// The time on the monotonic clock at which the runner must step with ``Input/deadline``.
     package var deadline: Duration {
         let surveying = isSampling ? nil : survey.isIdle ? nextSurvey : survey.deadline
         let deadlines = [surveying, nextPing, calls.deadline, discovery?.deadline, autopilot?.deadline]
@@ -143,7 +143,7 @@ package struct Supervisor: Sendable {
 
     /// Requests a sample if the survey or another member needs one.
     private mutating func advanceSurvey(at now: Duration) {
-        // A sample that is under way began too early to be a step of the survey.
+        // A sample in flight began too early to be a step of the survey.
         guard !isSampling else { return }
         if survey.isIdle, calls.joinSurvey() || now >= nextSurvey {
             survey.begin()
@@ -154,7 +154,7 @@ package struct Supervisor: Sendable {
         effects.append(.node(.sample))
     }
 
-    /// Keeps a report. Its refusals are compared with this node's (rule C7), and dropped: operators need only the
+    /// Records a report. Its refusals are compared with this node's (rule C7), and dropped: operators need only the
     /// result.
     private mutating func receive(_ report: MemberReport?, from id: NodeID, at now: Duration) {
         var kept = report
@@ -168,7 +168,7 @@ package struct Supervisor: Sendable {
         }
     }
 
-    /// Uses a sample of the node: for the probes, for the nodes that have asked, and for the next step of the survey.
+    /// Updates the probes with a sample of the node, replies to waiting peers, and advances the survey.
     private mutating func process(_ sample: NodeSample, at time: Time) {
         let now = time.monotonic
         let vitals = sample.vitals
@@ -205,7 +205,7 @@ package struct Supervisor: Sendable {
         calls.receive(view, &effects, at: time)
         let isPeriodic = now >= nextPeriodicSurvey
         if isPeriodic {
-            // Keeps a fixed rate, but does not make up for lost time.
+            // Keeps a fixed rate, but skips missed ticks.
             nextPeriodicSurvey = max(nextPeriodicSurvey + .seconds(1), now + .milliseconds(750))
         }
         effects.append(.surveyed(view, isPeriodic: isPeriodic))

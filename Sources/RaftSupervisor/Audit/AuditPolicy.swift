@@ -24,11 +24,11 @@ package struct AuditPolicy: Sendable {
         case takeSnapshot
     }
 
-    /// The least time between two automatic repairs of one member, in milliseconds.
+    /// The minimum interval between two automatic repairs of one member, in milliseconds.
     package static let repairInterval: UInt64 = 24 * 3_600_000
     /// The range of the backoff between comparisons that change nothing.
     private static let backoffs = Duration.seconds(5)...Duration.seconds(600)
-    /// The longest wait on probation while nothing happens, beside a reference and beside offline voters.
+    /// The timeouts of a probation without progress: with a reference online, and with only offline voters.
     ///
     /// The first is generous, because a rollout causes elections and late reports, which must not let a release pass.
     private static let probationTimeouts = (stalled: Duration.seconds(30), offline: Duration.seconds(5))
@@ -41,7 +41,7 @@ package struct AuditPolicy: Sendable {
         var members: [NodeID: LogIndex]
     }
 
-    /// The circumstances of a probation that has no answer yet. Each change restarts its timeout.
+    /// The progress of a probation that has no result yet. Each change restarts its timeout.
     private struct ProbationProgress: Equatable {
         /// Whether a voter that is a reference, or may be one, is known to run.
         var isReferenceOnline: Bool
@@ -52,7 +52,7 @@ package struct AuditPolicy: Sendable {
     private var scrubs: ScrubSchedule
     /// The time of the first decision.
     private var start: Duration?
-    /// The reason for the last request, the time of that, and the wait after it.
+    /// The reason for the last request, its time, and the backoff after it.
     private var lastRequest: (reason: ComparisonReason, time: Duration, backoff: Duration)?
     /// The entry of the mismatch for which a retest was last requested, and the time of that.
     private var lastRetest: (mismatch: LogIndex, time: Duration)?
@@ -68,7 +68,7 @@ package struct AuditPolicy: Sendable {
 
     /// Returns the next action of a node; nil if there is none.
     /// - Parameters:
-    ///   - now: The time on a steady clock.
+    ///   - now: The time on a monotonic clock.
     ///   - timeOfDay: The time in milliseconds since 1970.
     package mutating func decide(
         _ own: StateEvidence, others: [StateEvidence], now: Duration, timeOfDay: UInt64
@@ -126,7 +126,7 @@ package struct AuditPolicy: Sendable {
         Comparison(at: index, of: memberReports(own, others: others), in: own.status.membership)
     }
 
-    /// Returns the reports of the present incarnations of the members, in the order of their ids.
+    /// Returns the reports of the current incarnations of the members, in the order of their ids.
     private static func memberReports(_ own: StateEvidence, others: [StateEvidence]) -> [StateEvidence] {
         let reports = [own] + others.filter { $0.status.cluster == own.status.cluster }
         return own.status.membership.members.compactMap { record in
@@ -149,7 +149,7 @@ package struct AuditPolicy: Sendable {
 
     /// Returns whether a member outside quarantine takes a snapshot, because another one is repaired for a divergence.
     ///
-    /// The entries before that repair have led to different states. So a restart that replays them may not lead to this
+    /// The entries before that repair have led to diverged states. So a restart that replays them may not lead to this
     /// one again (rule H9).
     private mutating func requestsSnapshot(_ status: RaftStatus) -> Bool {
         let repairs = status.membership.audit.verdicts.filter { $0.repairTime > 0 }
@@ -180,7 +180,7 @@ package struct AuditPolicy: Sendable {
         return candidates.max { votes(for: $0) < votes(for: $1) } ?? audit.establishedRelease
     }
 
-    /// Returns whether the last comparison of all these voters has run to its end, and has found no difference.
+    /// Returns whether the last comparison of all these voters has completed, and has found no divergence.
     ///
     /// The last voter to be upgraded may have the only right state, which the others would outvote once their release
     /// is established.
@@ -201,7 +201,7 @@ package struct AuditPolicy: Sendable {
         let references = Self.references(among: members, in: membership).filter { $0.node != own.node }
         // Without its report, a voter may well be a reference.
         let unreported = Self.trustedVoters(of: membership).filter { voter in !members.contains { $0.node == voter } }
-        // With no reference there is nothing to wait for, and references that disagree must not hold up their fix.
+        // With no reference there is nothing to wait for, and references that disagree must not block their fix.
         if references.isEmpty && unreported.isEmpty || membership.audit.hasSplitReferences == true {
             return .endProbation
         }
@@ -211,10 +211,10 @@ package struct AuditPolicy: Sendable {
         let comparisons = own.digests.filter { $0.index > from }.map {
             Comparison(at: $0.index, of: members, in: membership)
         }
-        // A node that differs waits for its verdict or for an operator, however long that takes.
+        // A node that has diverged waits for its verdict or for an operator, however long that takes.
         for comparison in comparisons.reversed() where comparison.tally.hashes[own.node] != nil {
             if let passes = comparison.passesProbation(own.node) { return passes ? .passProbation : nil }
-            // An established release that disagrees with itself must not hold up its fix.
+            // An established release that disagrees with itself must not block its fix.
             if comparison.tally.references.count > 1, !comparison.tally.hasPendingDigest { return .endProbation }
         }
         if let last = comparisons.last, !last.tally.hasPendingDigest {
@@ -238,7 +238,7 @@ package struct AuditPolicy: Sendable {
         return now - since >= timeout ? .endProbation : nil
     }
 
-    // MARK: Comparisons out of schedule
+    // MARK: Unscheduled comparisons
 
     /// Returns whether a member with an untested digest in a mismatch neither has a later retest, nor will reach one.
     private static func lacksRetest(_ comparison: Comparison) -> Bool {
@@ -255,7 +255,7 @@ package struct AuditPolicy: Sendable {
         return true
     }
 
-    /// Returns whether a member needs a comparison now. The same need is met again only after a backoff.
+    /// Returns whether a member needs a comparison now. A request for the same reason is retried only after a backoff.
     private mutating func requestsComparison(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Bool
     {
         let audit = own.status.membership.audit

@@ -15,7 +15,7 @@ struct Comparison {
             membership.audit.excludedDigests(at: index, of: members.map { ($0.status, $0.digests) })
         var digests = excluded.mapValues(\.digest)
         for member in members where digests[member.node] == nil {
-            // A member that is hung or far behind counts as offline, or it would put off the result for ever.
+            // A member that is hung or far behind counts as offline, or it would delay the result forever.
             let isResponsive = member.status.keepsUp || member.status.probationFrom != nil
             digests[member.node] =
                 member[index]?.digest ?? (isResponsive ? member.status.reasonForNoDigest(at: index) : nil)
@@ -68,11 +68,13 @@ struct Comparison {
                 guard let verdict = verdict(on: member, isUndecided: audit.isUndecided, at: time) else { continue }
                 record(verdict, in: &audit)
             }
-            // A learner may be missing, unless it is quarantined: it may have the only state that is no copy.
+            // A learner may be missing, unless it is quarantined: it may have the only state that does not come from a
+            // snapshot.
             let isUnanimous = ids.allSatisfy {
                 agrees($0) || tally.hashes[$0] == nil && !membership.isVoter($0) && !audit.isQuarantined($0)
             }
-            // This is recorded only if it gives a member its voice, so that most scrubs append no configuration.
+            // This is recorded only if it makes a member's digest count as independent, so that most scrubs append no
+            // configuration.
             let confirmsSnapshot = members.contains { $0.copiedAt > audit.unanimousAt && $0.copiedAt < index }
             if isUnanimous, confirmsSnapshot, !tally.hasPendingDigest, !audit.isUndecided {
                 audit.unanimousAt = index
@@ -171,7 +173,7 @@ struct Comparison {
                 verdict.beginRepair(from: sources, at: max(index, member.copiedAt.next), time: verdict.repairTime)
             }
         } else if isWrong {
-            // Repeated divergence is a bug or a bad host, and needs a person.
+            // Repeated divergence is a bug or a bad host, and needs an operator.
             let isTooSoon = verdict.repairTime > 0 && time < verdict.repairTime + AuditPolicy.repairInterval
             if !isTooSoon {
                 verdict.beginRepair(from: sources, at: index, time: time)

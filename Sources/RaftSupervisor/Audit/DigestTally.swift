@@ -1,13 +1,13 @@
 package import RaftCore
 package import RaftMembership
 
-/// The count of the members' digests at one entry, which decides which state is right (rules C16, H4, H7).
+/// The tally of the members' digests at one entry, which decides which state is correct (rules C16, H4, H7).
 ///
 /// A *reference* is a voter that is not quarantined, runs the established release, and has no inherited state. It has
 /// the state that clients have seen, unless it is corrupt. So nodes of a new release never outvote the references, and
 /// a reference never overwrites a state without a majority.
 ///
-/// Two members of a new release that differ from one reference leave the split undecided. A bad release and a corrupt
+/// Two members of a new release that diverge from one reference leave the split undecided. A bad release and a corrupt
 /// reference look alike there.
 package struct DigestTally: Hashable, Sendable {
     private struct Ballot {
@@ -16,13 +16,13 @@ package struct DigestTally: Hashable, Sendable {
         let isQuarantined: Bool
         /// Whether only the established release has computed its state, for all that is known.
         let isEstablished: Bool
-        /// Whether it only repeats another member, from which it has got a snapshot since all were last found equal.
+        /// Whether it has installed another member's snapshot since the last unanimous comparison.
         let isFromSnapshot: Bool
     }
 
     /// The digests of the members that were compared.
     package let hashes: [NodeID: UInt64]
-    /// Whether a digest may still come.
+    /// Whether a member's digest is still pending.
     let hasPendingDigest: Bool
     /// Whether members that are not quarantined disagree.
     let isSplit: Bool
@@ -56,8 +56,9 @@ package struct DigestTally: Hashable, Sendable {
         isSplit = Set(compared.map(\.hash)).count > 1
         references = Set(compared.filter { $0.isVoter && $0.isEstablished }.compactMap(\.hash))
 
-        // A copy is no second opinion. Otherwise a leader that has silently diverged seeds a new host, and the two
-        // outvote the only correct state. And a single voter is no more likely to be right than its learner.
+        // A state from a snapshot is not independent evidence. Otherwise a leader that has silently diverged seeds a
+        // new host, and the two outvote the only correct state. And a single voter is no more likely to be right than
+        // its learner.
         let independent = compared.filter { $0.isVoter && !$0.isFromSnapshot }
         let candidates = independent.filter(\.isEstablished).compactMap(\.hash)
         let needed = max(2, voters.count / 2 + 1)
@@ -67,7 +68,7 @@ package struct DigestTally: Hashable, Sendable {
         if majority != nil || hasPendingDigest {
             accepted = majority
         } else if isSplit {
-            // Half of the voters may stop a careless release: if they are wrong, no correct majority exists that the
+            // Half of the voters may stop a faulty release: if they are wrong, no correct majority exists that the
             // quarantine could stop. Fewer look the same as one corrupt old node beside correct new ones.
             let areReferencesHalf = 2 * compared.count { $0.isVoter && $0.isEstablished } >= voters.count
             let isUnopposed = Set(compared.filter(\.isEstablished).map(\.hash)).count == 1

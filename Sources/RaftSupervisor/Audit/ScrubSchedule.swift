@@ -1,11 +1,12 @@
 import RaftCore
 import RaftMembership
 
-/// The decision when a leader begins a scrub (rule C19).
+/// The schedule of a leader's scrubs (rule C19).
 ///
-/// The interval follows the cost, so a small state is compared often, and scrubs take about a thousandth of the time.
+/// The interval is proportional to the cost, so a small state is compared often, and scrubs have a duty cycle of about
+/// 0.1 %.
 struct ScrubSchedule {
-    /// The shortest interval, which is also the wait for the first scrub, and before a lost request is retried.
+    /// The shortest interval, which is also the delay before the first scrub, and before a lost request is retried.
     static let shortestInterval = Duration.seconds(10)
 
     private let longestInterval: Duration

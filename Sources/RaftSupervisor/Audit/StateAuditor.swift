@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// Acts on the digests in the members' reports: runs the ``AuditPolicy``, and has a wrong state set aside before its
+/// Acts on the digests in the members' reports: runs the ``AuditPolicy``, and has a diverged state set aside before its
 /// repair (rule H4).
 struct StateAuditor {
     private let machineName: String
@@ -60,7 +60,7 @@ struct StateAuditor {
         return true
     }
 
-    /// Allows the repair of the state that was set aside, and goes on with the next finding.
+    /// Allows the repair of the state that was set aside, and continues with the next finding.
     mutating func finishSettingAside(_ effects: inout [Supervisor.Effect]) {
         effects.append(.node(.allowRepair(ofStateAt: settingAside.removeFirst())))
         if let next = settingAside.first {

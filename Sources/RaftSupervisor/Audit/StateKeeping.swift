@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// The procedure of `raftctl verify --keep`, which declares the state of one voter right (rules H4, H9).
+/// The procedure of `raftctl verify --keep`, which declares the state of one voter correct (rules H4, H9).
 ///
 /// The leader lifts that voter's quarantine and makes it the leader. The operator then asks the new leader, which has
 /// the others repaired from its state.

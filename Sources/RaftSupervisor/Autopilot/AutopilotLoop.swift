@@ -2,23 +2,24 @@ import RaftCore
 import RaftMembership
 import RaftTracing
 
-/// Calls the autopilot's policy once a second while the node leads, and makes the changes that it asks for (rule M13).
+/// Calls the autopilot's policy once a second while the node leads, and submits the membership changes that it decides
+/// (rule M13).
 struct AutopilotLoop {
     private enum State {
         case stopped
         case pausing(until: Duration)
         case sampling
-        /// The deadline is nil once it has passed, and the change was given up.
+        /// The deadline is nil once it has passed, and the change was cancelled.
         case changing(AutopilotPolicy.Change, deadline: Duration?)
     }
 
-    /// The limit for one change, so that a node that hangs does not hold up the changes for others.
+    /// The timeout of one change, so that a hung node does not block the changes for others.
     private static let changeTimeout = Duration.seconds(60)
 
     private let tracer: RaftTracer
     private var policy: AutopilotPolicy
     private var state = State.stopped
-    /// The pause after the present decision.
+    /// The interval between the current decision and the next.
     private var interval = Duration.zero
     private(set) var report: AutopilotReport
 

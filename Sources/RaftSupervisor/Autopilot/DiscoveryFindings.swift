@@ -32,7 +32,7 @@ package struct DiscoveryFindings: Sendable {
     package let result: DiscoveryResult
     /// The address at which other members reach this node; nil if it is unknown.
     package let ownAddress: String?
-    /// The address of this node in its configuration, which outlasts an outage of DNS.
+    /// The address of this node in its configuration, which survives a DNS outage.
     package let recordedAddress: String?
     /// The autopilot's lower bound of voters; nil if it is off.
     private let minimumVoters: Int?
@@ -64,7 +64,7 @@ package struct DiscoveryFindings: Sendable {
         status.membership.slot(of: status.member) != nil && status.role != .removed && status.pendingRestore == nil
     }
 
-    /// The reason why the node must not start a cluster, whether empty or restored; nil if it may.
+    /// The reason why the node must not bootstrap a cluster, whether empty or restored; nil if it may.
     var bootstrapObstacle: String? {
         if let obstacle = round.failure ?? result.bootstrapObstacle {
             return obstacle + (round.nodes.isEmpty ? unansweredSuffix : "")
@@ -72,7 +72,7 @@ package struct DiscoveryFindings: Sendable {
         return ownAddress == nil ? "discovery does not list this node, and it advertises no address" : nil
     }
 
-    /// Returns the request that starts a cluster of this node alone.
+    /// Returns the request that bootstraps a cluster of this node alone.
     /// - Throws: The reason why it must not.
     func bootstrapRequest() throws(RaftError) -> Supervisor.Request {
         guard bootstrapObstacle == nil, let ownAddress else {
@@ -83,7 +83,7 @@ package struct DiscoveryFindings: Sendable {
         return .bootstrap(address: ownAddress)
     }
 
-    /// The answers of this process and of its cluster, which hold for as long as their connections last.
+    /// The answers of this process and of its cluster, which stay valid while their connections are open.
     var reusableAnswers: [String: DiscoveredNode] {
         // The connection to a host that was replaced may outlive it, and would prolong the conflict.
         guard result.conflict == nil else { return [:] }
@@ -92,9 +92,9 @@ package struct DiscoveryFindings: Sendable {
         }
     }
 
-    /// Whether a pending restore may complete. Until enough empty nodes are found, the old cluster may only be hidden,
-    /// and the restored data can still be deleted without a loss (rule M12). Without the autopilot, nothing says how
-    /// many are enough, so an operator decides.
+    /// Whether a pending restore may complete. Until enough empty nodes are found, the old cluster may only be
+    /// unreachable, and the restored data can still be deleted without a loss (rule M12). Without the autopilot,
+    /// nothing says how many are enough, so an operator decides.
     var mayCompleteRestore: Bool {
         status.pendingRestore != nil && bootstrapObstacle == nil && minimumVoters != nil && missingNodes == 0
     }

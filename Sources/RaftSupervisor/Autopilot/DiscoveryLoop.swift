@@ -6,7 +6,7 @@ import RaftTracing
 package struct DiscoveryOptions: Sendable {
     /// The nonce of this process, by which the node recognises itself.
     let run: UInt64
-    /// The address that the node's settings name for it; nil to find it out.
+    /// The address that the node's settings name for it; nil to discover it.
     package var advertised: String?
     /// An address on which it listens, for the case that it does not find itself.
     package var listening: String?
@@ -23,13 +23,13 @@ struct DiscoveryLoop {
         case stopped
         case pausing(until: Duration)
         case probing
-        /// The deadline is nil once it has passed, and the bootstrap was given up.
+        /// The deadline is nil once it has passed, and the bootstrap was cancelled.
         case completingRestore(deadline: Duration?)
     }
 
-    /// The pause between two rounds on a member that has a leader, and on any other node.
+    /// The interval between two rounds on a member that has a leader, and on any other node.
     private static let interval = (member: Duration.seconds(2), other: Duration.milliseconds(500))
-    /// The time for which the answers of connected nodes are reused, which avoids TLS handshakes on the driver's
+    /// The time for which the answers of connected nodes are cached, which avoids TLS handshakes on the driver's
     /// thread.
     private static let answerLifetime = Duration.seconds(30)
     /// The restore keeps waiting for survivors after this timeout, and the status says so.
@@ -41,7 +41,7 @@ struct DiscoveryLoop {
     private var latest: DiscoveryFindings?
     /// The report on the last round; nil before the first.
     private(set) var report: DiscoveryReport?
-    /// The addresses that the node was last told.
+    /// The member addresses that were last set on the node.
     private var addresses: [NodeID: [String]] = [:]
     private var reuseDeadline = Duration.zero
 
@@ -90,10 +90,10 @@ struct DiscoveryLoop {
             minimumVoters: options.autopilot?.voters.lowerBound)
     }
 
-    /// Acts on a round that this loop has asked for.
+    /// Acts on a round that this loop has requested.
     mutating func adopt(_ findings: DiscoveryFindings, _ effects: inout [Supervisor.Effect], at now: Duration) {
         guard case .probing = state else { return }
-        // The gate opens first, because the answer to a probe invites the leader to add this node.
+        // The joinable cluster is set first, because the answer to a probe invites the leader to add this node.
         effects.append(.node(.setJoinableCluster(findings.result.joinableCluster)))
         effects.append(.publishFindings(findings))
         let current = findings.addresses(after: addresses)
@@ -128,7 +128,7 @@ struct DiscoveryLoop {
             let text = nodes.isEmpty ? "no other node" : nodes.joined(separator: ", ")
             tracer.info(.discoveryChanged, "discovery finds \(text)", fields: [.count(nodes.count)])
         }
-        // Problems with the same advice count as one, so that a flapping address does not flood the log.
+        // Problems with the same advice are deduplicated, so that a flapping address does not flood the log.
         guard let problem = current.report.problem, problem.advice != previous?.report.problem?.advice else { return }
         tracer.notice(.discoveryWaiting, "\(problem.message); \(problem.advice)", fields: [.reason(problem.message)])
     }

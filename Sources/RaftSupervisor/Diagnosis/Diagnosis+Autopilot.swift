@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-// The problems that discovery and the autopilot put into words themselves (rules M13, N7).
+// The problems that discovery and the autopilot report as text (rules M13, N7).
 extension Diagnosis {
     /// The condition that the leader's autopilot waits for, and the problems of the members' discovery.
     var problemsOfAutopilot: [Problem] {

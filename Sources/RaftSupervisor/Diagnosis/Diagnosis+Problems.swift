@@ -2,7 +2,7 @@ package import RaftCore
 package import RaftMembership
 
 extension Diagnosis {
-    /// One thing that is wrong, and what helps.
+    /// A problem of the cluster or of a member, with its remedy.
     package struct Problem: Hashable, Sendable {
         package enum Kind: String, Sendable {
             case notWritable, notStoring, unlinked
@@ -206,7 +206,7 @@ extension Diagnosis {
             command: Problem.watch)
     }
 
-    /// Returns the problems that a member names itself. All members have the same state, so a problem of the state
+    /// Returns the problems that a member reports as text. All members have the same state, so a problem of the state
     /// machine appears only once, in the words of the first member that has it.
     private func reportedProblems(of row: Row) -> [Problem] {
         func named(by row: Row) -> ArraySlice<ReportedProblem> {
@@ -348,7 +348,7 @@ extension Diagnosis.Problem {
     }
 
     /// Returns the problem of a node that remembers its cluster, but is no member because it has lost data (rule M10);
-    /// nil for any other. Its data may only be out of sight, and may be the last replica.
+    /// nil for any other. Its data may only be unmounted, and may be the last replica.
     static func missingData(_ status: RaftStatus) -> Self? {
         guard status.role != .removed, status.cluster != nil, status.member.incarnation.hasPredecessor else {
             return nil

@@ -62,7 +62,7 @@ extension Diagnosis {
             suspect: "the network, the firewalls and the certificates between them")
     }
 
-    /// Returns the reason why the cluster is not writable, with a problem unless those of the members say it all.
+    /// Returns the reason why the cluster is not writable, with a problem unless those of the members explain it.
     func explainOutage() -> (reason: String, problem: Problem?) {
         if let restore = view.own.status.pendingRestore {
             // Discovery and the namesakes explain the wait of a node that has no list of members.
@@ -113,7 +113,7 @@ extension Diagnosis {
         return ("its leader, node \(leader), commits no writes", problem)
     }
 
-    /// Whether a problem may be only that an election or a member's first proof is a moment away.
+    /// Whether a problem may be transient, because an election or a member's first proof is imminent.
     package var maySettle: Bool {
         problems.contains { [.noLeader, .notStoring, .lagging, .unlinked, .notWritable].contains($0.kind) }
     }

@@ -1,16 +1,16 @@
 package import RaftCore
 import RaftMembership
 
-// The progress of a member that gets a snapshot, and the advice when its transfers are aborted (rule S13).
+// The progress of a member that receives a snapshot, and the advice when its transfers are aborted (rule S13).
 extension Diagnosis {
-    /// Returns the snapshot that a member is getting; nil if there is none. Only the leader knows its rate.
+    /// Returns the snapshot that a member is receiving; nil if there is none. Only the leader knows its rate.
     package func transfer(to row: Row) -> RaftStatus.Transfer? {
         guard let peer = peer(row) else { return row.report?.snapshot }
         // A member is not notified of an abort, and keeps its partial file.
         return peer.snapshot ?? (peer.abortedTransfers == nil ? row.report?.snapshot : nil)
     }
 
-    /// Returns the problem of a member that gets a snapshot, or has failed to; nil for all others.
+    /// Returns the problem of a member that receives a snapshot, or has failed to; nil for all others.
     func transferProblem(of row: Row) -> Problem? {
         let transfer = transfer(to: row)
         guard let aborted = peer(row)?.abortedTransfers else {

@@ -46,8 +46,8 @@ package struct Diagnosis: Sendable {
     package private(set) var level = Level.unavailable
     /// One sentence with the level, and the number of members that the cluster can lose.
     package private(set) var headline = ""
-    /// The number of members that may fail at once, whichever they are, while writes continue; nil if it takes none
-    /// now.
+    /// The number of members that may fail at once, whichever they are, while writes continue; nil if the cluster is
+    /// not writable.
     package private(set) var canLose: Int?
     /// The problems, the worst first.
     package private(set) var problems: [Problem] = []
@@ -156,7 +156,7 @@ package struct Diagnosis: Sendable {
     /// The running members, those with the newest logs first, if none of them can be elected; otherwise nil.
     ///
     /// No run of Raft leads there, but copies of data directories from different moments do. With the autopilot, each
-    /// cold copy is of a node that has just given up its vote (rule M15).
+    /// cold backup is of a node that has just given up its vote (rule M15).
     var unelectableMembers: [NodeID]? {
         let reports = members.filter { $0.silence == nil }.compactMap(\.report)
         let logs = reports.compactMap { report in report.lastEntry.map { (node: report.status.node, last: $0) } }

@@ -3,12 +3,12 @@ import RaftMembership
 
 /// Opens and closes a gateway as the readiness of the members changes (rule H6).
 ///
-/// Many clients use each address that takes a connection, so a member that cannot serve must send them away. But that
+/// Many clients use each address that accepts a connection, so a member that cannot serve must reject them. But that
 /// helps only while another member serves. Without one, clients need this one for the status, stale reads and deletes.
 package struct GatewayPolicy: Sendable {
     /// The delay that keeps a gateway open while its node learns of a new leader.
     private static let closingDelay = Duration.seconds(2)
-    /// The delay that keeps clients away from a node that fails again and again.
+    /// The delay that keeps clients away from a flapping node.
     private static let openingDelay = Duration.seconds(5)
 
     private let name: String
@@ -21,7 +21,7 @@ package struct GatewayPolicy: Sendable {
     /// Updates the decision, and returns whether it has changed.
     /// - Parameters:
     ///   - view: The node's own report, and the recent ones of the others.
-    ///   - now: The time on any steady clock.
+    ///   - now: The time on any monotonic clock.
     package mutating func record(_ view: ClusterView, at now: Duration) -> Bool {
         let isRemoved = view.own.status.role == .removed
         let otherServes = view.others.contains { $0.state == .ready && $0.openGateways?.contains(name) == true }

@@ -22,14 +22,14 @@ struct Liveness {
         var appliedElsewhere = LogIndex.zero
     }
 
-    /// The last entry for which the state machine may take any time, because a restart would only repeat its work.
+    /// The last entry that is exempt from the timeout, because a restart would only repeat its work.
     var exemptThrough = LogIndex.zero
     private var last = Reading(steps: [:])
-    /// The time from which the last progress of each part counts as overdue. A part that need make none is left out.
+    /// The time at which each part's timeout began. A part that need not make progress has no entry.
     private var waitingSince: [Part: Duration] = [:]
 
     /// Records a reading. The caller must then ping the parts, so that idle ones make progress too.
-    /// - Parameter now: The time on any steady clock.
+    /// - Parameter now: The time on any monotonic clock.
     mutating func record(_ reading: Reading, at now: Duration) {
         for part in Part.allCases where reading.steps[part] != last.steps[part] || waitingSince[part] == nil {
             waitingSince[part] = now
@@ -40,12 +40,12 @@ struct Liveness {
         last = reading
     }
 
-    /// Returns the parts that have made no progress for `limit`, given the present reading.
+    /// Returns the parts that have made no progress for `limit`, given the current reading.
     func hungParts(in reading: Reading, for limit: Duration, at now: Duration) -> [Part] {
         let parts = Part.allCases.filter { part in
             reading.steps[part] == last.steps[part] && waitingSince[part].map { now - $0 >= limit } ?? false
         }
-        // The event loop passes the pings on, so the other parts are not to blame.
+        // The event loop forwards the pings, so its hang explains that of the other parts.
         return parts.contains(.eventLoop) ? [.eventLoop] : parts
     }
 }

@@ -20,7 +20,7 @@ package struct Probes: Sendable {
     /// Returns whether clients should be sent to the node.
     /// - Parameters:
     ///   - asVoter: Whether a node that does not vote fails the probe.
-    ///   - host: The present state of the host, which counts at once.
+    ///   - host: The current state of the host, which takes effect without a new sample.
     package func readiness(asVoter: Bool, on host: HostState, at now: Duration) -> RaftProbe {
         if host.isStopping || host.hasStoppedGateway {
             return RaftProbe(isPassing: false, reason: "the node is shutting down")
@@ -29,7 +29,7 @@ package struct Probes: Sendable {
             return RaftProbe(isPassing: false, reason: "the node's event loop has hung for \(age.milliseconds / 1000)s")
         }
         let probe = asVoter ? readiness.voterProbe : readiness.probe
-        // Load balancers and rollouts take a ready node for one that accepts clients, and a gateway reopens only some
+        // Load balancers and rollouts assume that a ready node accepts clients, and a gateway reopens only some
         // time after its node serves again.
         guard probe.isPassing, let name = host.closedGateway else { return probe }
         return RaftProbe(isPassing: false, reason: "gateway \(name) has not reopened yet")

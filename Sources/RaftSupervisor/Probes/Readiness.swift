@@ -1,9 +1,9 @@
 import RaftCore
 import RaftMembership
 
-/// Projects a node's standing onto its readiness probes, and puts the reason into words (rule H6).
+/// Derives a node's readiness probes, and their reasons, from its standing (rule H6).
 struct Readiness {
-    /// One state of the node.
+    /// The input of one readiness decision.
     struct Sample {
         var status: RaftStatus
         /// The latest status of the other members.
@@ -24,12 +24,12 @@ struct Readiness {
 
     /// A voter that has just stopped still has its standing, so a spare waits as long as a promotion (rule M13).
     private static let spareDelay = Duration.seconds(10)
-    /// The longest wait for a report on this node's address. Members that run without `RaftService` send none.
+    /// The timeout for a report on this node's address. Members that run without `RaftService` send none.
     private static let addressReportTimeout = Duration.seconds(5)
 
     private(set) var state = MemberState.notMember
     private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
-    /// The probe that passes only if the node is ready and can stand in for another voter.
+    /// The probe that passes only if the node is ready and can replace another voter.
     private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
     /// The time at which the node was first ready.
     private var firstReady: Duration?
@@ -41,7 +41,7 @@ struct Readiness {
     /// the next host may be stopped. Afterwards, the failure of one member must not make the others unready.
     private var hasPassedAsVoter = false
 
-    /// - Parameter now: The time on any steady clock.
+    /// - Parameter now: The time on any monotonic clock.
     mutating func record(_ sample: Sample, at now: Duration) {
         let status = sample.status
         var reason: String
@@ -64,7 +64,7 @@ struct Readiness {
         hasPassedAsVoter = hasPassedAsVoter || voterProbe.isPassing
     }
 
-    /// Returns why a ready node cannot stand in for another voter; nil if it can.
+    /// Returns why a ready node cannot replace another voter; nil if it can.
     private func obstacleAsVoter(_ sample: Sample, at now: Duration) -> String? {
         let status = sample.status
         // Equal disks fill together, and clients must still reach a member to delete data (rule D15).
@@ -180,7 +180,7 @@ extension Readiness.Sample {
         isSettled && learners.contains(status.node) && planner?.isSpare(status.node, among: learners) == true
     }
 
-    /// Whether the cluster cannot lose a member, and a change by the autopilot may mend that.
+    /// Whether the cluster cannot lose a member, and a change by the autopilot may restore its failure tolerance.
     fileprivate var awaitsTolerance: Bool {
         guard status.assessment.canLose == 0, let planner else { return false }
         return !isSettled || planner.canRaiseTolerance(with: learners)

@@ -14,12 +14,12 @@ struct StandingLog {
     private let delay: Duration
     private var state = State.starting
 
-    /// - Parameter delay: The time for which a loss is not logged.
+    /// - Parameter delay: The grace period before a loss is logged.
     init(delay: Duration) { self.delay = delay }
 
     /// - Parameters:
     ///   - reason: The reason that the voter's readiness probe gives.
-    ///   - now: The time on any steady clock.
+    ///   - now: The time on any monotonic clock.
     mutating func record(_ status: RaftStatus, reason: String, at now: Duration, tracer: RaftTracer) {
         let stores = status.standing.stores
         let serves = status.standing.serves

@@ -4,7 +4,7 @@ import RaftMembership
 /// An operator's change of the audit, which a leader proposes until it is committed.
 ///
 /// The engine drops a proposal if the audit has changed meanwhile, and only the status shows that. So the status is
-/// polled, and the change is made anew on each audit that it shows.
+/// polled, and the change is reapplied to each audit that it shows.
 struct AuditChange: Sendable {
     enum Progress {
         case committed

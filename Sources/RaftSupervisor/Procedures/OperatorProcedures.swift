@@ -8,11 +8,11 @@ struct OperatorProcedures {
     private struct Call {
         let id: UInt64
         var procedure: any Procedure
-        /// The steps that remain. The first is in progress, so a call that is kept has at least one.
+        /// The steps that remain. The first is in progress, so a pending call has at least one.
         var steps: [ProcedureStep]
         /// The end of a pause, or the time at which a change of the audit next reads the status.
         var resumeTime: Duration?
-        /// Whether the survey that is under way has begun after the first step.
+        /// Whether the survey in progress has begun after the first step.
         var hasJoinedSurvey = false
     }
 
@@ -20,7 +20,7 @@ struct OperatorProcedures {
     private var calls: [Call] = []
 
     var deadline: Duration? { calls.compactMap(\.resumeTime).min() }
-    /// Whether a call waits for the survey that is under way.
+    /// Whether a call waits for the survey in progress.
     var awaitsSurvey: Bool { calls.contains(where: \.hasJoinedSurvey) }
 
     mutating func begin(_ call: Supervisor.Call, as id: UInt64, _ effects: inout Effects, at now: Duration) {
@@ -46,7 +46,7 @@ struct OperatorProcedures {
         finish(id, with: .failure(error), &effects)
     }
 
-    /// Resumes the calls whose pause is over.
+    /// Resumes the calls whose pause has elapsed.
     mutating func advance(_ effects: inout Effects, at now: Duration) {
         for call in calls where call.resumeTime.map({ now >= $0 }) == true {
             update(call.id, &effects, at: now) { call in
@@ -109,7 +109,7 @@ struct OperatorProcedures {
     // MARK: Running steps
 
     /// Changes a call, unless it was cancelled.
-    /// - Parameter change: Returns the steps to start; nil if the present one goes on.
+    /// - Parameter change: Returns the steps to start; nil if the current one continues.
     private mutating func update(
         _ id: UInt64, _ effects: inout Effects, at now: Duration,
         with change: (inout Call) throws(RaftError) -> [ProcedureStep]?

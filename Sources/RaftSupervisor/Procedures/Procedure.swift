@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// An operator's call that decides on a survey of the members.
+/// An operator's call that plans its steps from a survey of the members.
 protocol Procedure: Sendable {
     /// Returns the next steps. They end with a reply, or with another survey, after which this is called again.
     mutating func plan(on view: ClusterView, at time: Supervisor.Time) throws(RaftError) -> [ProcedureStep]

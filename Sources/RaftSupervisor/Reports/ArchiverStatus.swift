@@ -8,7 +8,7 @@ package struct ReportArchive: Hashable, Codable, Sendable {
     package var stored: LogIndex?
     /// The last index whose state a restore can reach. It is zero without an intact full backup, and nil like `stored`.
     package var restorable: LogIndex?
-    /// The reason why the last full backup has failed, or why the archiver has stopped; nil if all is well.
+    /// The reason why the last full backup has failed, or why the archiver has stopped; nil if there is no failure.
     package var failure: String?
     /// True if an operator has said that no further reports are expected; otherwise nil.
     package var isRetired: Bool?
@@ -21,10 +21,11 @@ package struct ReportArchive: Hashable, Codable, Sendable {
     }
 }
 
-/// An archiver's latest report, which members pass on to each other so that it survives a failover.
+/// An archiver's latest report, which members relay to each other so that it survives a failover.
 package struct ArchiverStatus: Hashable, Codable, Sendable {
     package let report: ReportArchive
-    /// The term of the leader that has received it, and its number there. Together they order the reports.
+    /// The term of the leader that has received it, and its sequence number in that term. Together they order the
+    /// reports.
     package let term: Term
     package let number: UInt64
 

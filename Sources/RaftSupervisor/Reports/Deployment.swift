@@ -3,12 +3,12 @@ package import RaftMembership
 
 /// The way in which a node runs, so that advice names commands that exist there.
 package struct Deployment: Hashable, Codable, Sendable {
-    /// The thing that starts and stops the node.
+    /// The process manager that starts and stops the node.
     package enum Manager: String, Codable, Sendable {
         case systemd, systemdUser, kubernetes
-        /// A person, or a manager that this release does not know.
+        /// An operator's shell, or a manager that this release does not know.
         case terminal
-        /// The program of which the node is a part.
+        /// The program that embeds the node.
         case embedded
 
         package init(from decoder: any Decoder) throws { self = Self(rawValue: try String(from: decoder)) ?? .terminal }
@@ -88,7 +88,7 @@ package struct Deployment: Hashable, Codable, Sendable {
         return "kubectl \(Self.shellSafe(namespace).map { "--namespace \($0) " } ?? "")\(arguments)"
     }
 
-    /// Returns a name only if it is one plain word for a shell, and not an option, because people paste commands.
+    /// Returns a name only if it needs no quoting in a shell, and not an option, because people paste commands.
     private static func shellSafe(_ name: String?) -> String? {
         guard let name, (1...128).contains(name.utf8.count), name.first != "-" else { return nil }
         return name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.@".contains($0)) } ? name : nil

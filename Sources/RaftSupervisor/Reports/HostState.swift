@@ -6,7 +6,7 @@ package struct HostState: Sendable {
     package var isStopping = false
     /// Whether each gateway that runs is open, by name.
     package var gateways: [String: Bool] = [:]
-    /// Whether a gateway has stopped accepting clients for good. Gateways stop before their node does.
+    /// Whether a gateway has stopped accepting clients permanently. Gateways stop before their node does.
     package var hasStoppedGateway = false
     /// The time up to which the archive can restore all entries, in milliseconds since 1970.
     package var restorableTime: UInt64?

@@ -1,14 +1,14 @@
 import RaftCore
 import RaftMembership
 
-/// The facts for operators that a node keeps when the member that has reported them is gone.
+/// The facts for operators that a node retains while the member that has reported them is offline.
 struct LastKnownFacts {
     private(set) var times = MaintenanceTimes()
     private var deployments: [NodeID: Deployment] = [:]
     private var snapshots: UInt64 = 0
     private var backups: UInt64 = 0
 
-    /// Records the numbers of this node's snapshots and backups. All times are in milliseconds since 1970.
+    /// Records the counters of this node's snapshots and backups. All times are in milliseconds since 1970.
     mutating func record(snapshots: UInt64, backups: UInt64, at time: UInt64) {
         if exchange(&self.snapshots, with: snapshots) < snapshots { times.snapshot = time }
         if exchange(&self.backups, with: backups) < backups { times.backup = time }
@@ -18,7 +18,7 @@ struct LastKnownFacts {
 
     mutating func recordArchive(upTo time: UInt64) { times.archive = max(times.archive ?? 0, time) }
 
-    /// Learns from the reports in a view, and returns that view with all that is known.
+    /// Records the facts in a view, and returns it with the maintenance times and the deployments of offline members.
     mutating func merge(_ view: ClusterView, at time: UInt64) -> ClusterView {
         let own = view.own.status
         for report in view.others where report.status.cluster == own.cluster {

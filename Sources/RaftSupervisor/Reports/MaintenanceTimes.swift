@@ -1,10 +1,10 @@
 /// The times of a cluster's last snapshot, backup and comparison of states, in milliseconds since 1970.
 ///
-/// They are not on disk. Members learn them from each other, so they last as long as one member runs.
+/// They are not persisted. Members exchange them, so they survive as long as one member runs.
 package struct MaintenanceTimes: Hashable, Codable, Sendable {
     /// The time at which a member last took a snapshot.
     package var snapshot: UInt64?
-    /// The time at which a backup was last read to its end.
+    /// The time at which the last backup completed.
     package var backup: UInt64?
     /// The time at which a majority last had the same digest (rule C16).
     package var verify: UInt64?

@@ -16,7 +16,7 @@ package enum MemberState: String, Codable, Sendable {
     /// The cluster is new, and waits for the autopilot's lower bound of voters.
     case forming
     case notMember, noLeader
-    /// The leader takes no commands from the node, because it cannot connect to it or hear it (rule W9).
+    /// The leader accepts no commands from the node, because it cannot connect to it or hear it (rule W9).
     case unlinked
     /// The node does not serve, and none of the other reasons applies.
     case lagging
@@ -37,11 +37,11 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var currentEntry: LogIndex?
     /// The last entry of its log.
     package var lastEntry: LogID?
-    /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
+    /// Whether a write to its disk has stalled (rule D5). The state may name another reason first.
     package var isDiskStalled = false
     /// Whether its log or its state is known to be corrupt, and has not been repaired yet.
     package var isCorrupt = false
-    /// Whether that concerns its state.
+    /// Whether its state is known to be corrupt.
     package var isStateCorrupt = false
     /// The members from which it bootstraps a cluster whenever it starts without data; nil if it does not.
     package var founders: [NodeID]?
@@ -49,7 +49,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var discovery: DiscoveryReport?
     /// The state of its autopilot; nil if that is off.
     package var autopilot: AutopilotReport?
-    /// The names of its gateways that take calls; nil if there is none.
+    /// The names of its gateways that accept calls; nil if there is none.
     package var openGateways: [String]?
     /// The members that it has lost contact with, and the time since their last message.
     @Silences package var lost: [NodeID: Duration] = [:]
@@ -134,7 +134,7 @@ package struct AutopilotReport: Hashable, Codable, Sendable {
     }
 }
 
-/// A problem that a member puts into words itself, because its status does not show it.
+/// A problem that a member reports as text, because its status does not show it.
 package struct ReportedProblem: Hashable, Codable, Sendable {
     package enum Source: String, CaseIterable, Codable, Sendable {
         case stateMachine, gateway, memory, host
@@ -166,7 +166,7 @@ package struct ReportedProblem: Hashable, Codable, Sendable {
     }
 }
 
-/// A number that describes the state of a member, such as its size.
+/// A gauge of the state of a member, such as its size.
 package struct ReportedGauge: Hashable, Codable, Sendable {
     package let name: String
     package let value: UInt64
@@ -184,7 +184,7 @@ package struct ReportedGauge: Hashable, Codable, Sendable {
     }
 }
 
-/// Codes a duration for each of some nodes as a sorted list, with nanoseconds.
+/// Encodes a duration for each of some nodes as a sorted list, with nanoseconds.
 @propertyWrapper
 package struct Silences: Hashable, Codable, Sendable {
     private struct Item: Codable {

@@ -4,7 +4,7 @@ import RaftMembership
 /// The reports of the other members, and the survey that collects them.
 ///
 /// A survey has three steps: a sample of the node, to see which members are connected; a request to each of them; and,
-/// when all have answered or the time is up, a second sample that completes the view.
+/// when all have answered or the timeout has expired, a second sample that completes the view.
 struct MemberSurvey {
     enum Progress {
         case requestReports([NodeID])
@@ -15,7 +15,7 @@ struct MemberSurvey {
         case idle, firstSample, waiting, secondSample
     }
 
-    /// The longest wait for the reports. A later one counts for the next survey.
+    /// The timeout for the reports. A later one counts for the next survey.
     private static let timeout = Duration.milliseconds(500)
 
     /// The age at which a report expires.
@@ -33,7 +33,7 @@ struct MemberSurvey {
     var isIdle: Bool { phase == .idle }
     var needsSample: Bool { phase == .firstSample || phase == .secondSample }
 
-    /// The end of the wait for reports. A member that has let an earlier survey wait in vain does not delay this one.
+    /// The deadline for reports. A member that has timed out in an earlier survey does not delay this one.
     var deadline: Duration? { unanswered.values.max().map { $0 + Self.timeout } }
 
     /// Returns the reports in the order of the ids: all, or those that have arrived since a time.
@@ -41,7 +41,7 @@ struct MemberSurvey {
         received.compactMap { $0.time >= time ?? $0.time ? $0.report : nil }
     }
 
-    /// Returns whether a node was asked. Only those have a slot, so that others cannot fill the memory.
+    /// Returns whether a node was asked. Only those have a slot, so that others cannot exhaust memory.
     func expectsReport(from id: NodeID) -> Bool { unanswered[id] != nil || received.contains { $0.id == id } }
 
     /// Records an answer, and returns whether its report is kept.
@@ -66,7 +66,7 @@ struct MemberSurvey {
         phase = .secondSample
     }
 
-    /// Takes the next step with a sample of this node; nil if the survey has not asked for that sample.
+    /// Advances the survey with a sample of this node; nil if the survey has not requested that sample.
     /// - Parameter hasWaitingCall: Whether an operator waits for the survey.
     mutating func advance(
         with own: MemberReport, connected: Set<NodeID>, hasWaitingCall: Bool, at now: Duration
@@ -76,7 +76,7 @@ struct MemberSurvey {
         case .firstSample: return requestReports(among: connected, own: own, hasWaitingCall: hasWaitingCall, at: now)
         case .secondSample:
             phase = .idle
-            // The last report of a leader that hangs must not hide that this node has given up on it.
+            // The last report of a leader that hangs must not hide that this node no longer follows it.
             let others = received.filter { id, report, _ in
                 report.status.role != .leader || id == own.status.leader?.id || unanswered[id] == nil
             }

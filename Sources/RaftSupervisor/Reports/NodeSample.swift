@@ -1,7 +1,7 @@
 package import RaftCore
 import RaftMembership
 
-/// All that the supervisor knows of its node at one moment.
+/// A sample of a node's vitals, digests and refusals.
 package struct NodeSample: Sendable {
     package let vitals: NodeVitals
     /// The entry that the state machine applies, or must apply next; nil while it restores a snapshot.
@@ -11,7 +11,8 @@ package struct NodeSample: Sendable {
     let refusalDivergence: RefusalDivergence?
     let completedBackups: UInt64
 
-    /// Completes the vitals. The rest is read afterwards, so it covers all entries that they show as applied.
+    /// Creates a sample from the vitals. The rest is read afterwards, so it covers all entries that they show as
+    /// applied.
     init(_ vitals: NodeVitals, of raft: Raft<some StateMachine>) {
         let applied = vitals.metrics.status.appliedIndex
         self.vitals = vitals
