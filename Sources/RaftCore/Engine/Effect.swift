@@ -42,7 +42,7 @@ package enum Effect: Equatable, Sendable {
     /// The effective configuration changed, and with it the peers or their addresses. The driver updates the transport
     /// after it has sent the messages, because one of them may go to a member that was just removed.
     case membershipChanged
-    /// The time between a heartbeat to this peer and its answer.
+    /// The round-trip time of a heartbeat to this peer.
     case roundTrip(NodeID, nanoseconds: UInt64)
     /// The node joined a cluster, and this is durable.
     case identityChanged

@@ -13,7 +13,7 @@ package struct EngineLog: Hashable, Sendable {
         var firstIndex: LogIndex?
         /// Whether the write changes the term, the vote or the identity.
         var changesHardState: Bool
-        /// Whether the disk had no space for the write. Another write must then bring its content (rule D4).
+        /// Whether the disk had no space for the write. Another write must then carry its content (rule D4).
         var isRejected = false
     }
 

@@ -34,7 +34,7 @@ package struct FormationMember: Hashable, Sendable {
 package struct AdmissionNotice: Hashable, Sendable {
     /// The restriction that heartbeats announce to members that forward commands (rule W9).
     var obstacle: ForwardingObstacle?
-    /// Whether no client could renew a lease, so that the log's time must stand still (rule K3).
+    /// Whether no client could renew a lease, so that the log's time must pause (rule K3).
     var pausesTime = false
 }
 
@@ -94,7 +94,8 @@ package enum Input: Sendable {
     indirect case transferRequested(CallID?, to: NodeID?, givesUp: Bool, reason: String? = nil)
     /// All reads of this event-loop iteration were requested, so a follower sends one request for them (rule R9).
     case readRequestDue
-    /// A caller or a timer acts on the log's current time, so no later stamp of this leader may be earlier (rule K4).
+    /// A caller or a timer acts on the log's current time, so no later timestamp of this leader may be earlier
+    /// (rule K4).
     case logTimeRead
     /// The `Effect.openSnapshotStream` with this number has computed the size and the checksum of its snapshot.
     indirect case snapshotStreamOpened(UInt64, Snapshot)
@@ -107,7 +108,7 @@ package enum Input: Sendable {
     case admissionChanged(AdmissionNotice)
     /// This leader has admitted a pulse (rule H5).
     case pulseAdmitted
-    /// The commit index must be written, because no other write is in sight that would carry it (rule R8).
+    /// The commit index must be written, because no other write is expected to carry it (rule R8).
     case commitRecordDue
 
     // MARK: Safeguards: formation, the autopilot and versions
@@ -155,6 +156,7 @@ package enum Input: Sendable {
     indirect case auditChanged(from: StateAudit, to: StateAudit)
     /// This member has connected with a run that cannot follow the one that this node remembers (rule M10).
     indirect case peerRolledBack(Member, evidence: String)
-    /// This member says that it stores (rule H1), in a report that it has made after this time by this node's clock.
+    /// This member says that it persists entries (rule H1), in a report that it has made after this time by this node's
+    /// clock.
     case peerStores(Member, reportedAfter: Instant)
 }

@@ -3,9 +3,9 @@ import RaftMembership
 /// This node's view of the log's time, the replicated clock that entries carry, in nanoseconds (rule K3).
 ///
 /// A leader advances it at the rate of its own clock, and stamps entries with it. Applying an entry never sets the time
-/// back, so a stamp that is too early only delays what is due. A stamp that is too late would expire a lease early.
+/// back, so a timestamp that is too early only delays what is due. One that is too late would expire a lease early.
 package struct LogClock: Hashable, Sendable {
-    /// Whether the state machine uses time. Otherwise only the entries of client sessions have a stamp.
+    /// Whether the state machine uses time. Otherwise only the entries of client sessions have a timestamp.
     package internal(set) var stampsAll: Bool
     /// The time of the last applied entry.
     private var applied: UInt64 = 0
@@ -13,9 +13,9 @@ package struct LogClock: Hashable, Sendable {
     private var time: UInt64 = 0
     private var term = Term.zero
     private var since = Instant.origin
-    /// Whether a leader's time stands still, because no client could renew its lease.
+    /// Whether a leader's time is paused, because no client could renew its lease.
     private(set) var isTimePaused = false
-    /// The time by which a leader's applied index follows its last one.
+    /// The time by which a leader's applied index trails its last index.
     private var applying = Lag()
 
     init(stampsAll: Bool) { self.stampsAll = stampsAll }
@@ -68,14 +68,14 @@ package struct LogClock: Hashable, Sendable {
 
     mutating func catchUp(withApplied time: UInt64) { applied = max(applied, time) }
 
-    /// Returns an estimate of the leader's time. It stands still `longest` nanoseconds after the last news.
+    /// Returns an estimate of the leader's time. It stops advancing `longest` nanoseconds after the last heartbeat.
     func estimate(at now: Instant, longest: UInt64) -> UInt64 {
         time == 0 ? applied : max(time + min(now - since, longest), applied)
     }
 }
 
 extension RaftEngine {
-    /// Returns the log's time: on a leader the stamp that an entry gets now, on another node an estimate.
+    /// Returns the log's time: on a leader the timestamp that an entry gets now, on another node an estimate.
     func logTime(at now: Instant) -> UInt64 {
         guard role == .leader else { return logClock.estimate(at: now, longest: options.heartbeatInterval) }
         return logClock.read(at: now, longest: options.electionTimeout.upperBound)
@@ -88,9 +88,9 @@ extension RaftEngine {
     }
 
     /// Advances a leader's time, and decides whether it runs until the next heartbeat. The decision is made here and
-    /// not for each stamp, so that it costs a write nothing.
+    /// not for each timestamp, so that it costs a write nothing.
     mutating func reviewLogTime() {
-        // Without this, a quiet time would look like a pause of this node.
+        // Without this, an idle period would look like a pause of this node.
         advanceLogTime()
         // Applying is the last step of a renewal, so this also shows a disk that stalls, a quorum that is missing, and
         // a long queue of slow commands.
@@ -105,7 +105,7 @@ extension RaftEngine {
         reviewLogTime()
     }
 
-    /// Returns the stamp for a leader's entries and heartbeats; nil if the state machine does not use time.
+    /// Returns the timestamp for a leader's entries and heartbeats; nil if the state machine does not use time.
     mutating func stamp() -> UInt64? {
         advanceLogTime()
         return logClock.stampsAll && role == .leader ? logTime(at: now) : nil

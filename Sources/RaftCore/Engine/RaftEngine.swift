@@ -64,18 +64,18 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var appliedIndex = LogIndex.zero
     /// The commit index that storage had recorded before this start (rule R8).
     let commitAtStart: LogIndex
-    /// The `MemberRun.start` of this process. Answers repeat it, so that none counts for another process.
+    /// The `MemberRun.start` of this process. Replies echo it, so that none counts for another process.
     let startID: UInt64
 
     // The parts that all nodes use. Each has the methods that change it.
-    /// The configurations in the log, and the place of this node in them.
+    /// The configurations in the log, and this node's role in them.
     package internal(set) var configurations: Configurations
     @Boxed package internal(set) var snapshots: SnapshotState
     /// The faults of this node.
     var health = Health()
     var condition = NodeCondition()
     var watermarks = Watermarks()
-    /// The way of this node into its cluster.
+    /// The progress of this node in forming or joining a cluster.
     var joining: Joining
     /// The incarnations and versions of the nodes that the transport has found.
     var knownPeers: KnownPeers
@@ -87,9 +87,9 @@ package struct RaftEngine: Hashable, Sendable {
     var following = Following()
     /// The commit index in a leader's last request. It shows how far this node is behind (rule W9).
     var leaderCommit = LogIndex.zero
-    /// The reads that wait for an answer from the leader (rule R7).
+    /// The reads that wait for a read index from the leader (rule R7).
     var followerReads = FollowerReads()
-    /// The campaign of this node, and the vote that it owes to another.
+    /// The campaign of this node, and its deferred vote for another.
     package internal(set) var election = Election()
     package internal(set) var leadership = Leadership()
     /// The pending leadership transfer. It is kept after the leadership ends, until its outcome is known.
@@ -97,7 +97,7 @@ package struct RaftEngine: Hashable, Sendable {
 
     package internal(set) var times: Times
     package internal(set) var logClock: LogClock
-    /// The effects of all steps since the caller last took them.
+    /// The effects of all steps since the caller last drained them.
     package internal(set) var effects = Effects()
     private let placement = FixedPlacement()
 
@@ -403,7 +403,7 @@ package struct RaftEngine: Hashable, Sendable {
     }
 
     /// Rejects an input, because this node stopped after an error and its state cannot be trusted. Callers get an
-    /// error, and peers get no answer.
+    /// error, and peers get no reply.
     private mutating func rejectInput(_ input: Input) {
         switch input {
         case .readRequested(let id, _): effects.append(.readFailed(id, .fenced))
@@ -414,7 +414,7 @@ package struct RaftEngine: Hashable, Sendable {
         }
     }
 
-    /// Stops this node for good, because its state or that of its leader cannot be trusted.
+    /// Stops this node permanently, because its state or that of its leader cannot be trusted.
     mutating func fail(because reason: String) {
         guard !hasFailed else { return }
         health.fail()

@@ -6,11 +6,11 @@ package struct Times: Sendable {
     /// The times that a leader records for one peer.
     package struct Peer: Sendable {
         var lastHeard: Instant?
-        /// The time when an unanswered probe may be repeated.
+        /// The time when an unanswered probe may be retried.
         var nextProbeAt = Instant.origin
-        /// The time to wait for an answer to a probe. It doubles with each unanswered probe (rule P5).
+        /// The timeout of a probe. It doubles with each unanswered probe (rule P5).
         var probeBackoff: UInt64 = 0
-        /// The time to wait before the leader asks whether entries were lost. It doubles until the peer makes progress.
+        /// The timeout after which the leader checks for lost entries. It doubles until the peer makes progress.
         var lossTimeout: UInt64 = 0
         /// The time since which the peer has reported the same accepted index although more entries were sent.
         var stalledSince: Instant?
@@ -22,16 +22,16 @@ package struct Times: Sendable {
         var departBy = Instant.distantFuture
         /// The time when the rate limit allows the next chunk of a snapshot.
         var nextChunk = Instant.origin
-        /// A heartbeat and an AppendEntries request that wait for their answers. The answers renew the lease (rule R4).
+        /// A heartbeat and an AppendEntries request that wait for their replies. The replies renew the lease (rule R4).
         var heartbeat = SendTimeTracker()
         var request = SendTimeTracker()
         /// A lower bound for the time when the last message that the peer acknowledged was sent.
         package internal(set) var acknowledged: Instant?
         /// The time, by this leader's clock, until which the peer has promised to vote for no other node.
         var promiseExpiry = Instant.origin
-        /// The time between the last answered heartbeat and its answer, in nanoseconds.
+        /// The round-trip time of the last acknowledged heartbeat, in nanoseconds.
         var roundTrip: UInt64?
-        /// The time by which the peer's `matchIndex` follows the commit index.
+        /// The replication lag: the time by which the peer's `matchIndex` trails the commit index.
         var lag = Lag()
 
         func wasHeard(within span: UInt64, at now: Instant) -> Bool { lastHeard.map { now - $0 <= span } ?? false }
@@ -48,8 +48,7 @@ package struct Times: Sendable {
             lastHeard = now
         }
 
-        /// Records the peer's promise to vote for no other node, which came with the answer to a message sent at
-        /// `sent`.
+        /// Records the peer's promise to vote for no other node, which came with the reply to a message sent at `sent`.
         mutating func renewPromise(of nanoseconds: UInt64, sentAt sent: Instant) {
             guard sent >= acknowledged ?? .origin else { return }
             acknowledged = sent
@@ -57,8 +56,8 @@ package struct Times: Sendable {
         }
     }
 
-    /// Tracks the send time of one outstanding message at a time. An answer to this message or to a later one shows
-    /// that the peer received something sent at that time or later.
+    /// Tracks the send time of one outstanding message at a time. A reply to this message or to a later one shows that
+    /// the peer received something sent at that time or later.
     struct SendTimeTracker: Sendable {
         private var number: UInt64 = 0
         /// The time when the message was sent; nil if no message is recorded.
@@ -71,8 +70,8 @@ package struct Times: Sendable {
             sent = now
         }
 
-        /// Returns the time when the recorded message was sent, if the answer is to it or to a later one, and forgets
-        /// the message.
+        /// Returns the time when the recorded message was sent, if the reply is to it or to a later one, and stops
+        /// tracking the message.
         mutating func answer(_ number: UInt64) -> Instant? {
             guard let answered = sent, number >= self.number else { return nil }
             sent = nil
@@ -86,7 +85,7 @@ package struct Times: Sendable {
         var submitted: Instant
     }
 
-    /// The earliest of all deadlines, and the end of this leader's lease, both computed at the end of the last step.
+    /// The earliest of all deadlines, and the expiry of this leader's lease, both computed at the end of the last step.
     var deadline = Instant.distantFuture
     var leaseEnd = Instant.origin
     var random: RandomNumbers
@@ -102,7 +101,7 @@ package struct Times: Sendable {
     var heartbeat = Instant.distantFuture
     /// The time when a leader sends a new commit index to idle peers.
     var commitNotice = Instant.distantFuture
-    /// The time when formation queries are repeated.
+    /// The time when formation queries are retried.
     var formation = Instant.distantFuture
     /// The time after its start in which a node learns of its namesakes, and the instant when it is over (rule M9).
     var bootstrapDelay: UInt64
@@ -129,15 +128,15 @@ package struct Times: Sendable {
     var abstainsUntil = Instant.origin
     /// The time when the ReadIndex request is retried for the reads that wait on this follower.
     var followerReads = Instant.distantFuture
-    /// The time of this follower's last question for reads, and for how long it waits before it replaces the question.
+    /// The time of this follower's last ReadIndex request, and the timeout after which it retries.
     var readRequest = (asked: Instant.origin, timeout: UInt64(0))
     /// The time of the request that has set `RaftEngine.leaderCommit`.
     var lastRequest = Instant.origin
-    /// The time when a full disk is checked for space again (rule D4).
+    /// The time when a full disk is next probed for free space (rule D4).
     var disk = Instant.distantFuture
-    /// The time between two checks of a full disk. It doubles each time the disk is still full.
+    /// The backoff between two probes of a full disk. It doubles each time the disk is still full.
     var diskBackoff: UInt64 = 0
-    /// The time by which a leader's own log follows the entries that a quorum without it has stored (rule D5).
+    /// The time by which a leader's own log trails the entries that a quorum without it has stored (rule D5).
     var diskLag = Lag()
     /// The time at which a leader that waits for a read tests its disk with a write (rule D5).
     var diskProbe = Instant.distantFuture

@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// The votes that this node collects in a pre-vote or an election, and the vote that it owes to a candidate.
+/// The votes that this node collects in a pre-vote or an election, and its deferred vote for a candidate.
 package struct Election: Hashable, Sendable {
     /// A vote that was granted in memory. The candidate gets it once it is durable (rule V1).
     struct PendingVote: Hashable, Sendable {
@@ -22,7 +22,7 @@ package struct Election: Hashable, Sendable {
     var leaderlessTerms = 0
     /// The term of the leader to which this voter has made its last promise (rule R4).
     var promiseTerm = Term.zero
-    /// The term whose leadership a caller gave to this node. Priorities do not end that leadership (rule T3).
+    /// The term whose leadership a caller gave to this node. Priorities do not preempt that leadership (rule T3).
     var chosenTerm = Term.zero
     /// The voters that could still veto the current pre-vote (rule V19).
     var vetoes = PendingVetoes()
@@ -37,7 +37,7 @@ package struct Election: Hashable, Sendable {
         self.transferredFrom = transferredFrom
     }
 
-    /// Forgets the votes. A former leader's request must not count again in later elections.
+    /// Discards the votes. A former leader's request must not count again in later elections.
     mutating func discardVotes() {
         votes = []
         transferredFrom = .zero
@@ -55,7 +55,7 @@ package struct Election: Hashable, Sendable {
         deferredVote = PendingVote(candidate: candidate, term: request.term, round: request.round)
     }
 
-    /// Removes and returns the vote that is owed.
+    /// Removes and returns the deferred vote.
     @discardableResult
     mutating func removeDeferredVote() -> PendingVote? { deferredVote.take() }
 }
@@ -75,7 +75,7 @@ extension RaftEngine {
     mutating func electionDeadlineReached() {
         election.timeouts += 1
         resetElectionDeadline()
-        // Also a node that cannot campaign must stop saying that it has a leader (rule V17).
+        // Even a node that cannot campaign must stop reporting that it has a leader (rule V17).
         if role == .follower {
             change(role: .follower, leader: nil)
         }
@@ -133,7 +133,7 @@ extension RaftEngine {
     /// Requests votes, now that the candidate's own vote is durable (rule V2).
     mutating func candidacyBecameDurable() {
         assert(!log.isHardStatePending, "votes are requested only for a durable candidacy (V2)")
-        // Restart the timeout, so that the voters have all of it to answer, however slow the disk was.
+        // Restart the timeout, so that the voters have all of it to reply, however slow the disk was.
         resetElectionDeadlineWithBackoff()
         postponeCampaignStart()
         countOwnVote()

@@ -64,8 +64,8 @@ extension RaftEngine {
         beginLeaderTransfer(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
     }
 
-    /// Whether the committed configuration has this node as no voter. Any failed transfer then ends its leadership, for
-    /// a caller that retries could otherwise prolong it for ever (rule M4).
+    /// Whether this node is not a voter in the committed configuration. It then steps down after any failed transfer,
+    /// because a caller that retries could otherwise prolong it indefinitely (rule M4).
     private var hasLeftVoters: Bool { !isVoter && configurations.isSettled }
 
     mutating func beginLeaderTransfer(_ leaderTransfer: LeaderTransfer, because reason: String? = nil) {
@@ -79,7 +79,7 @@ extension RaftEngine {
     /// acknowledged them (rule T1).
     mutating func advanceLeaderTransfer() {
         guard let pending = leaderTransfer, let slot = peerSlot(of: pending.target) else { return }
-        // A target that is shutting down ignores TimeoutNow for good. Any other may still act on it.
+        // A target that is shutting down ignores TimeoutNow permanently. Any other may still act on it.
         guard !pending.isSent || peers[slot].fitness.isStopping else { return }
         if let obstacle = obstacleToTakingOver(slot) {
             return replaceSuccessor(pending, because: obstacle)

@@ -1,6 +1,6 @@
 import RaftMembership
 
-// Terms and roles (§5.1), and check-quorum (D§6.2): a leader that no quorum answers steps down.
+// Terms and roles (§5.1), and check-quorum (D§6.2): a leader that no longer hears from a quorum steps down.
 extension RaftEngine {
     /// The reason why this node rejects calls that only a leader can serve.
     var rejection: Rejection {
@@ -58,7 +58,7 @@ extension RaftEngine {
         retryUnansweredReads()
     }
 
-    /// Gives up leadership: first answers all calls that wait for it (rules R3, W2), then removes its state.
+    /// Steps down: first completes all calls that wait for it (rules R3, W2), then removes its state.
     private mutating func leaveLeadership() {
         failReads(.notLeader(nil))
         completeChange(
@@ -117,7 +117,7 @@ extension RaftEngine {
         }
     }
 
-    /// Steps down because a quorum no longer answers (D§6.2, rule V9).
+    /// Steps down because a quorum no longer responds (D§6.2, rule V9).
     mutating func stepDownWithoutQuorum() {
         effects.append(.trace(.quorumLost(term)))
         becomeFollower(of: nil)

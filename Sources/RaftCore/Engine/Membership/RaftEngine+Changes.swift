@@ -36,7 +36,7 @@ package struct ChangeRequest: Hashable, Sendable {
 package struct PendingChange: Hashable, Sendable {
     let id: CallID
     let request: ChangeRequest
-    /// The number of the query to new members, which their answers echo.
+    /// The nonce of the query to new members, which their answers echo.
     let nonce: UInt64
     /// New members that have not reported their incarnation yet.
     package internal(set) var unanswered: [FormationMember]
@@ -215,7 +215,7 @@ extension RaftEngine {
         guard let pending = change, pending.unanswered.isEmpty else { return }
         guard let goal = pending.goal ?? resolveGoal(of: pending) else { return }
         if pending.goal == nil {
-            // A learner that an earlier call has given up on gets the whole time again.
+            // A learner that an earlier call has timed out on gets a full timeout again.
             for slot in progress.indices {
                 peers[slot].times.lastProgress = now
                 peers[slot].catchUp.forgetBacklog()
@@ -245,8 +245,8 @@ extension RaftEngine {
         }
     }
 
-    /// Returns the reason why a change would stop the writes that work now: too few of the remaining voters store
-    /// (rule Q1). If too few do so already, the change may be the repair.
+    /// Returns the reason why a change would stop the writes that work now: too few of the remaining voters persist
+    /// entries (rule Q1). If too few do so already, the change may be the repair.
     private func missingStorage(of next: Membership) -> String? {
         guard next.isJoint, quorum.isSatisfied(by: stores) else { return nil }
         // A new voter has just proven itself in the rounds of a learner.
@@ -266,7 +266,7 @@ extension RaftEngine {
         return "the new configuration would have only quarantined voters: repair one first, or keep another voter"
     }
 
-    /// Returns the reason why a change must wait: too many of the new voters do not answer. They could not form a
+    /// Returns the reason why a change must wait: too many of the new voters do not respond. They could not form a
     /// quorum, and the cluster would stop (rule Q1). Returns nil if the change can begin.
     private func missingQuorum(of next: Membership) -> String? {
         guard next.isJoint, next.members.count <= progress.count else { return nil }
@@ -282,7 +282,7 @@ extension RaftEngine {
 
     /// Returns whether the quorum of the new voters needs one that has not replied to this leader yet (rule Q1).
     ///
-    /// A new leader counts each peer as in touch for an election timeout. After that, `missingQuorum` ends the wait.
+    /// A new leader counts each peer as reachable for an election timeout. After that, `missingQuorum` ends the wait.
     private func awaitsFirstReplies(for next: Membership) -> Bool {
         guard next.isJoint, next.members.count <= progress.count else { return false }
         return !Quorum(incoming: next.quorum.incoming).isSatisfied { slot in
@@ -316,7 +316,7 @@ extension RaftEngine {
         }
     }
 
-    // MARK: The end of a call
+    // MARK: Completing the call
 
     private mutating func failChange(_ reason: String) {
         guard let pending = change else { return }

@@ -14,8 +14,8 @@ package struct CatchUp: Hashable, Sendable {
 
     /// Records how far the learner has applied, and returns whether that brings it closer to serving.
     ///
-    /// It works off one backlog at a time, and each must be smaller than the last. So a learner that applies more
-    /// slowly than the leader commits does not keep a change waiting for ever.
+    /// It applies one backlog at a time, and each must be smaller than the last. So a learner that applies more slowly
+    /// than the leader commits does not keep a change waiting forever.
     mutating func recordApplied(through index: LogIndex, of commitIndex: LogIndex) -> Bool {
         guard index > applied else { return false }
         applied = index
@@ -59,12 +59,12 @@ extension RaftEngine {
         return countCatchUp(slot)
     }
 
-    /// Records that a learner made progress, and ends its catch-up round if it has reached the end. Returns true if it
-    /// has caught up.
+    /// Records that a learner made progress, and completes its catch-up round if it has reached the end. Returns true
+    /// if it has caught up.
     mutating func countCatchUp(_ slot: Int) -> Bool {
         peers[slot].times.lastProgress = now
         guard let end = peers[slot].catchUp.roundEnd, peers[slot].matchIndex >= end else { return false }
-        // A learner that has the whole log would end the next round at once, and would have nothing more to
+        // A learner that has the whole log would complete the next round at once, and would have nothing more to
         // acknowledge.
         if now - peers[slot].times.roundStart < options.electionTimeout.lowerBound
             || peers[slot].matchIndex == log.last.index

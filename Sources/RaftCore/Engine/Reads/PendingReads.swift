@@ -97,7 +97,7 @@ struct PendingReads: Hashable, Sendable {
         return reads
     }
 
-    /// Removes the request of a peer whose round has not started, because the answer to its next request serves both
+    /// Removes the request of a peer whose round has not started, because the reply to its next request serves both
     /// (rule R9). A request whose round is running stays: under load, none would be answered otherwise.
     mutating func removeRequest(of peer: Member) {
         let started = round

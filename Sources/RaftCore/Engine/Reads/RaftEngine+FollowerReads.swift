@@ -1,12 +1,12 @@
 import RaftMembership
 
 /// The pending reads of a node that does not lead (rule R7). ReadIndex requests to the leader are pipelined, and the
-/// answer to one serves all reads that arrived before it was sent (rule R9).
+/// reply to one serves all reads that arrived before it was sent (rule R9).
 struct FollowerReads: Hashable, Sendable {
     struct Read: Hashable, Sendable {
         var id: ReadID
         var kind: ReadKind
-        /// The number of further attempts before the read fails (rule R3).
+        /// The number of retries before the read fails (rule R3).
         var attemptsLeft = 8
         /// The number of the first request that was sent after the read arrived. Valid only in `asked`.
         var firstRequest: UInt64 = 0
@@ -41,7 +41,7 @@ struct FollowerReads: Hashable, Sendable {
     private(set) var asked: [Read] = []
     /// Reads that arrived after the last request was sent.
     private(set) var waiting: [Read] = []
-    /// Reads with an answer from the leader, which wait until their index is ordered to be applied.
+    /// Reads with a read index from the leader, which wait until their index is ordered to be applied.
     private(set) var answered: [Answered] = []
 
     var isEmpty: Bool { asked.isEmpty && waiting.isEmpty && answered.isEmpty }
@@ -68,11 +68,11 @@ struct FollowerReads: Hashable, Sendable {
         return true
     }
 
-    /// Stops waiting for the answers to all outstanding requests.
+    /// Stops waiting for the replies to all outstanding requests.
     mutating func abandonRequests() { settled = number }
 
-    /// Records the answer to an outstanding request, which also settles the earlier ones. If it has no index, its
-    /// sender does not lead, and the reads wait for a later request.
+    /// Records the reply to an outstanding request, which also settles the earlier ones. If it has no index, its sender
+    /// does not lead, and the reads wait for a later request.
     mutating func record(_ reply: ReadIndexReply, options: EngineOptions) {
         settled = reply.number
         guard let index = reply.index else { return }
@@ -160,7 +160,7 @@ extension RaftEngine {
         }
     }
 
-    /// Allows the next request twice as long as the one that was sent at `asked` has taken, up to a limit.
+    /// Sets the timeout of the next request to twice the latency of the one that was sent at `asked`, up to a limit.
     private mutating func adaptTimeout(toRequestAt asked: Instant) {
         times.readRequest.timeout = 2 * min(now - min(asked, now), 3 * options.electionTimeout.lowerBound)
     }
@@ -184,7 +184,7 @@ extension RaftEngine {
         // Without an index, retry after a delay, or when the leader changes.
         guard let index = reply.index else { return }
         confirmIfVisible()
-        // Under steady writes, each answer would otherwise replace the one before, and none would ever be reached.
+        // Under steady writes, each reply would otherwise replace the one before, and none would ever be reached.
         if followerReads.coming == nil || index <= max(applySubmitted, followerReads.coming?.index ?? .zero) {
             followerReads.coming = FollowerReads.Confirmation(asked: reply.asked, index: index)
         }
@@ -222,7 +222,7 @@ extension RaftEngine {
                 fail(read, .unconfirmed)
             }
         }
-        // A retry abandons the earlier requests. On a long link, no answer would count if retries came too often.
+        // A retry abandons the earlier requests. On a long link, no reply would count if retries came too often.
         if followerReads.isAsking, now - times.readRequest.asked >= times.readRequest.timeout {
             followerReads.abandonRequests()
             adaptTimeout(toRequestAt: times.readRequest.asked)
@@ -238,7 +238,7 @@ extension RaftEngine {
     }
 
     /// Asks the new leader for the reads that the former one has not answered, or serves them if this node leads.
-    /// Answers that already arrived stay valid.
+    /// Replies that already arrived stay valid.
     mutating func retryUnansweredReads() {
         guard !followerReads.isEmpty else { return }
         for read in followerReads.removeUnanswered() {

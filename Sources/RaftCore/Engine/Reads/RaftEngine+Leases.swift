@@ -17,8 +17,8 @@ extension RaftEngine {
         return min(promised, diskDeadline)
     }
 
-    /// The time when the oldest pending write is late. After that, this leader may have to give way at any
-    /// heartbeat, so its lease expires (rule D5). `distantFuture` if the others cannot elect a leader without it.
+    /// The time when the oldest pending write is late. After that, this leader may have to step down at any heartbeat,
+    /// so its lease expires (rule D5). `distantFuture` if the others cannot elect a leader without it.
     private var diskDeadline: Instant {
         guard let oldest = times.writes.first, canOthersElect else { return .distantFuture }
         return oldest.submitted + options.diskStall + 1

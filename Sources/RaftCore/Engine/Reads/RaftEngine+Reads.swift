@@ -141,7 +141,7 @@ extension RaftEngine {
         }
     }
 
-    // MARK: Answers to followers
+    // MARK: Replies to followers
 
     /// Handles a peer's request for a read index. Each peer has at most one request for each round of heartbeats.
     mutating func receive(_ request: ReadIndex, from sender: Member) {

@@ -1,7 +1,7 @@
 import DequeModule
 package import RaftMembership
 
-/// The volatile state of a leader. It is reset on loss of leadership, after all pending calls are answered.
+/// The volatile state of a leader. It is reset on loss of leadership, after all pending calls are completed.
 ///
 /// Other nodes have an empty value, and not nil: testing an optional of this size cost 3 % of a write.
 package struct Leadership: Hashable, Sendable {
@@ -42,22 +42,23 @@ extension RaftEngine {
     /// Returns the slot of a peer; nil if this node does not lead or does not know the peer.
     func peerSlot(of peer: Member) -> Int? { leadership.progress.firstIndex { $0.member == peer } }
 
-    /// Returns whether a peer has answered within an election timeout.
+    /// Returns whether a peer has replied within an election timeout.
     func isRecentlyActive(_ slot: Int) -> Bool {
         peers[slot].times.wasHeard(within: options.electionTimeout.upperBound, at: now)
     }
 
-    /// Returns whether a peer answers, and counts in quorums.
+    /// Returns whether a peer is active, and counts in quorums.
     package func isResponsive(_ slot: Int) -> Bool { !peers[slot].isSuspect && isRecentlyActive(slot) }
 
-    /// Returns whether a member, which may be this leader, is in touch and has proven that it stores (rule H1).
+    /// Returns whether a member, which may be this leader, is reachable and has proven that it persists entries
+    /// (rule H1).
     func stores(_ slot: Int) -> Bool {
         (slot == ownSlot || isResponsive(slot) && peers[slot].mode != .snapshot) && eligibility(of: slot).stores
     }
 
-    /// Whether a voter receives a snapshot or has a full disk, and no quorum stores without it.
+    /// Whether a voter receives a snapshot or has a full disk, and no quorum can persist entries without it.
     ///
-    /// A recent commit proves nothing then, because a full disk still takes a new leader's no-op (rules D4, H2).
+    /// A recent commit proves nothing then, because a full disk still accepts a new leader's no-op (rules D4, H2).
     var isQuorumBlocked: Bool {
         progress.indices.contains { slot in
             (peers[slot].mode == .snapshot || peers[slot].isDiskFull) && isResponsive(slot) && isAwaitedByQuorum(slot)
@@ -84,25 +85,25 @@ extension RaftEngine {
 /// incarnation, so a node that lost its disk starts with new progress.
 package struct Progress: Hashable, Sendable {
     package enum Mode: String, Hashable, Sendable {
-        /// Sends one request at a time, to find the point up to which the logs agree.
+        /// Sends one request at a time, to find the index up to which the logs match.
         case probe
-        /// Sends several requests at a time, within the window.
+        /// Pipelines requests within the flow-control window.
         case replicate
         /// Sends a snapshot, because the log no longer has the entries that the peer needs.
         case snapshot
     }
 
     package let member: Member
-    /// The highest index known to be durable on the peer. Only the peer's own answers raise it (rule P1).
+    /// The highest index known to be durable on the peer. Only the peer's own replies raise it (rule P1).
     package var matchIndex = LogIndex.zero
     /// The index of the next entry to send. Always above `matchIndex` (rule P2).
     package var nextIndex: LogIndex
     package var mode = Mode.probe
-    /// The number of the current replication attempt, from 1. Answers to an earlier attempt are ignored (rule P3).
+    /// The number of the current replication attempt, from 1. Replies to an earlier attempt are ignored (rule P3).
     package private(set) var attempt: UInt32
     /// The number of the last request in the attempt.
     package private(set) var sequence: UInt64 = 0
-    /// Whether a probe is waiting for its answer.
+    /// Whether a probe is waiting for its reply.
     var isProbing = false
     /// Whether the probe builds on this peer's own `matchIndex`. A conflict then means that the peer lost entries.
     var probesOwnMatch = false
@@ -148,12 +149,12 @@ package struct Progress: Hashable, Sendable {
         self.nextIndex = nextIndex
     }
 
-    /// Returns whether the requests under way are within these bounds, so that another may follow (rule P4).
+    /// Returns whether the requests in flight are within these bounds, so that another may follow (rule P4).
     func isWindowOpen(requests: Int, bytes: Int, entries: Int) -> Bool {
         inflight.count < requests && inflight.bytes < bytes && nextIndex - matchIndex <= entries
     }
 
-    /// Returns the maximum number of entries in the next request. A probe is the only request under way, so it may use
+    /// Returns the maximum number of entries in the next request. A probe is the only request in flight, so it may use
     /// the whole window.
     // Inlined, because a call would copy the whole struct.
     @inline(__always)
@@ -176,7 +177,7 @@ package struct Progress: Hashable, Sendable {
         assert(matchIndex < nextIndex, "nothing is sent that the peer has acknowledged (P2)")
     }
 
-    /// Starts a new attempt, so that answers to earlier requests are ignored (rule P3).
+    /// Starts a new attempt, so that replies to earlier requests are ignored (rule P3).
     mutating func beginAttempt() {
         attempt = attempt == .max ? 1 : attempt + 1
         sequence = 0
@@ -188,7 +189,7 @@ package struct Progress: Hashable, Sendable {
         inflight.removeAll()
     }
 
-    /// Begins to send several requests at a time, because the probe has matched.
+    /// Switches to pipelining, because the probe has matched.
     mutating func beginPipelining() {
         isProbing = false
         mode = .replicate

@@ -3,7 +3,7 @@ import RaftMembership
 // A leader counts the replies of its followers, and commits what a quorum has (§5.3, §5.4.2). Every node then applies
 // the committed entries.
 extension RaftEngine {
-    // MARK: Answers
+    // MARK: Replies
 
     mutating func receive(_ reply: AppendReply, from sender: Member) {
         guard let slot = slotOfReply(term: reply.term, attempt: reply.attempt, from: sender),

@@ -89,8 +89,8 @@ extension RaftEngine {
             logClock.hear(time, in: term, at: now)
         }
         if buildsOnCorruptEntry(heartbeat.previous) {
-            // These reports keep the leader in office, so this node must also confirm that leader's reads. It can, once
-            // its term is durable, and the leader has the report and builds on no entry (rule D3).
+            // These reports count for the leader's check-quorum, so this node must also confirm that leader's reads. It
+            // can, once its term is durable, and the leader has the report and builds on no entry (rule D3).
             guard !isTermPending else { return }
             reportCorruption(to: sender, attempt: heartbeat.attempt)
             guard heartbeat.previous.index == .zero else { return }
@@ -119,7 +119,7 @@ extension RaftEngine {
         if senderTerm > term {
             adopt(senderTerm, leader: sender)
         } else if role == .leader {
-            // A wrong claim must not stop the real leader (rule N6).
+            // A false claim must not stop the real leader (rule N6).
             ignoreMessage(because: "node \(sender.id) claims to lead term \(term), which this node leads")
             return false
         } else if role != .follower || leader != sender {
@@ -209,13 +209,13 @@ extension RaftEngine {
 
     // MARK: Replies
 
-    /// Whether answers must wait until the current term is on disk (rules L10, V14).
+    /// Whether replies must wait until the current term is on disk (rules L10, V14).
     var isTermPending: Bool { log.isHardStatePending }
 
     /// The last index up to which the log matches the leader's and is durable on this node (rule L10).
     var matchedIndex: LogIndex { min(following.verified, log.flushed) }
 
-    /// Sends the replies that waited for the disk.
+    /// Sends the replies that were deferred until a write was durable.
     mutating func sendDeferredReplies() {
         guard !isTermPending else { return }
         sendDeferredHeartbeatReply()

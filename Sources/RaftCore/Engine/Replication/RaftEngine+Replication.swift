@@ -59,7 +59,7 @@ extension RaftEngine {
 
     // MARK: Sending
 
-    /// Sends the peer as many entries as its window allows.
+    /// Sends the peer as many entries as its flow-control window allows.
     mutating func replicate(to slot: Int) {
         if slot == ownSlot || peers[slot].isSuspect || peers[slot].isReading { return }
         switch peers[slot].mode {
@@ -124,8 +124,8 @@ extension RaftEngine {
             to: peers[slot].member)
     }
 
-    /// Starts a new attempt with one request, whose answer shows up to which point the logs agree. A peer that does not
-    /// answer gets one probe at a time, at growing intervals (rule P5).
+    /// Starts a new attempt with one request, whose reply shows up to which index the logs match. A peer that does not
+    /// reply gets one probe at a time, with exponential backoff (rule P5).
     mutating func probe(_ slot: Int, withEntries: Bool = true) {
         peers[slot].beginAttempt()
         peers[slot].isProbing = true
@@ -143,7 +143,7 @@ extension RaftEngine {
         _ = sendEntries(to: slot, mayBeEmpty: true)
     }
 
-    /// Returns the time before which no answer of a peer can be expected, so that a request does not count as lost
+    /// Returns the time before which no reply from a peer can be expected, so that a request does not count as lost
     /// while it is in flight. It is limited, because a round trip that was measured across an outage is too long.
     func roundTrip(to slot: Int) -> UInt64 {
         min(peers[slot].times.roundTrip ?? 0, options.electionTimeout.upperBound)

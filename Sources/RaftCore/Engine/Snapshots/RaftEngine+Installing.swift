@@ -119,7 +119,7 @@ extension RaftEngine {
         install(receiving.snapshot)
     }
 
-    /// Forgets a snapshot that could not be received: the disk is full, or the body was corrupted in transit. The
+    /// Discards a snapshot that could not be received: the disk is full, or the body was corrupted in transit. The
     /// leader will offer it again.
     mutating func snapshotNotReceived(_ id: SnapshotID, _ reason: String) {
         guard snapshots.receiving?.snapshot.id == id else { return }

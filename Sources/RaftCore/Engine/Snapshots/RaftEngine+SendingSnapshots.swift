@@ -3,7 +3,7 @@ import RaftMembership
 // A leader's side of InstallSnapshot (§7). It sends chunks within a window while other peers get entries, continues
 // where the peer has stopped, and extends its timeouts while the peer makes progress (rules S5, S6).
 extension RaftEngine {
-    /// Returns the position in `transfers` of the transfer to a peer; nil if there is none.
+    /// Returns the position in `transfers` of the snapshot transfer to a peer; nil if there is none.
     func transferIndex(_ slot: Int) -> Int? { transfers.firstIndex { $0.member == peers[slot].member } }
 
     /// Offers the peer a snapshot, because the log no longer has the entries that it needs. The peer answers how much
@@ -30,9 +30,9 @@ extension RaftEngine {
         sendChunk([], at: 0, of: transfers[at].snapshot, to: slot)
     }
 
-    /// Repeats an offer after a timeout, or probes a voter that has the whole body and that the quorum needs.
+    /// Retries an offer after a timeout, or probes a voter that has the whole body and that the quorum needs.
     ///
-    /// That voter can store entries while its state machine is being restored, which may never end (rules S6, H2).
+    /// That voter can store entries while its state machine is being restored, which may never complete (rules S6, H2).
     mutating func retrySnapshotTransfer(to slot: Int) {
         guard let at = transferIndex(slot), transfers[at].isBodyDelivered, isAwaitedByQuorum(slot) else {
             return offerSnapshot(to: slot)
@@ -40,13 +40,14 @@ extension RaftEngine {
         restartReplication(to: slot, from: transfers[at].snapshot.last.index.next)
     }
 
-    /// Returns whether the peer's transfer can continue: it covers `index`, and the log has the entries that follow it.
+    /// Returns whether the peer's snapshot transfer can resume: it covers `index`, and the log has the entries that
+    /// follow it.
     func canResumeSnapshotTransfer(to slot: Int, through index: LogIndex = .zero) -> Bool {
         guard let at = transferIndex(slot), transfers[at].phase != .catchingUp else { return false }
         return transfers[at].snapshot.last.index >= max(index, log.base.index)
     }
 
-    /// Replaces the peer's transfer with one that covers `index`, unless none can begin now.
+    /// Replaces the peer's snapshot transfer with one that covers `index`, unless none can begin now.
     mutating func beginSnapshotTransfer(to slot: Int, through index: LogIndex = .zero) {
         let peer = peers[slot].member
         leadership.transfers.removeAll { $0.member == peer }

@@ -7,7 +7,7 @@ extension RaftEngine {
     /// - Returns: whether it was ordered.
     @discardableResult
     mutating func takeSnapshot() -> Bool {
-        // The write that names a snapshot removes all other bodies of its position.
+        // The write that records a snapshot removes all other bodies of its position.
         if snapshots.isStored, applySubmitted == newestSnapshot, snapshots.recordingWrite != nil { return false }
         guard snapshots.taking == nil, !snapshots.isImpossible,
             isBetterSnapshot(at: applySubmitted, isInState: snapshots.isStored), var snapshot = appliedPosition
@@ -69,8 +69,8 @@ extension RaftEngine {
 
     /// Whether enough was appended since the last snapshot to write the state again (D§5.1.2).
     ///
-    /// A large state waits for a log of its own size, so snapshots write no more than the log does. It waits for four
-    /// times its size as long as that is well below `snapshotBytes`.
+    /// The snapshot of a large state is deferred until the log has the same size, so snapshots write no more than the
+    /// log does. It is deferred until four times that size as long as that is well below `snapshotBytes`.
     private var isLogLargeEnough: Bool {
         let preferred = min(4 * stateBytes, UInt64(options.snapshotBytes) / 4 * 3)
         return log.appendedBytes - snapshots.bytesAtLast >= (isStateLarge ? max(stateBytes, preferred) : stateBytes / 2)
@@ -91,8 +91,8 @@ extension RaftEngine {
         takeSnapshot()
     }
 
-    /// Removes what the newest snapshot covers from the log, and takes another snapshot for the rest, because the disk
-    /// is full or low on space (rules D14, D15).
+    /// Purges the entries that the newest snapshot covers, and takes another snapshot for the rest, because the disk is
+    /// full or low on space (rules D14, D15).
     /// - Parameter most: The greatest number of entries that are retained for peers which are catching up.
     mutating func compactLog(keepingAtMost most: Int) {
         if snapshots.installing == nil, !snapshots.isCorrupt, let newest = snapshots.newest,
@@ -210,7 +210,7 @@ extension RaftEngine {
     }
 
     /// Returns the position up to which the log can be purged; nil if nothing can. Some entries before the snapshot are
-    /// kept. A leader also keeps the entries that active peers still need, within limits (rules S5, S13).
+    /// retained. A leader also retains the entries that active peers still need, within limits (rules S5, S13).
     /// - Parameters:
     ///   - tail: The number of entries before the snapshot to keep in any case.
     ///   - most: The greatest number of entries before the snapshot to keep.

@@ -45,7 +45,7 @@ extension RaftEngine {
         }
     }
 
-    /// Reports a late answer, also one to an earlier campaign. Without a leader, nothing else measures round trips.
+    /// Reports a late vote reply, even one to an earlier campaign. Without a leader, nothing else measures round trips.
     mutating func reportIfLate(_ reply: VoteReply, from voter: Member) {
         guard reply.round <= election.campaign, election.campaign - reply.round < times.campaigns.count, isMember(voter)
         else { return }

@@ -7,7 +7,7 @@ extension RaftEngine {
     /// promise in the hard state (rule R6).
     var promise: UInt64 { min(options.promise, hard.largestPromise) }
 
-    /// Renews this voter's promise, because a message from the leader arrived.
+    /// Extends this voter's promise, because a message from the leader arrived.
     mutating func extendPromise() {
         times.ownPromiseExpiry = max(times.ownPromiseExpiry, now + promise)
         election.promiseTerm = term

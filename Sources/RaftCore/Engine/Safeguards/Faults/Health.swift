@@ -2,7 +2,7 @@ import RaftMembership
 
 /// The local faults that restrict what this node may do.
 struct Health: Hashable, Sendable {
-    /// Whether this node has stopped after an error. It then answers no peer, and rejects all calls.
+    /// Whether this node has stopped after an error. It then replies to no peer, and rejects all calls.
     private(set) var hasFailed = false
     /// The entry before which the state machine has halted, and the reason; nil while it works (rule C11).
     private(set) var halt: RaftStatus.Halt?

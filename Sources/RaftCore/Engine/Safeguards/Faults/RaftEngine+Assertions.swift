@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// The values of an engine at the end of its last step, behind which no later step may fall (rule K6).
+/// The values of an engine at the end of its last step, below which no later step may regress (rule K6).
 struct Watermarks: Hashable, Sendable {
     var term = Term.zero
     var votedFor: Member?

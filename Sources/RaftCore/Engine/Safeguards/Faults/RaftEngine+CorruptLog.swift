@@ -60,7 +60,7 @@ extension RaftEngine {
         return true
     }
 
-    /// Keeps the corrupt entries behind `last`. They do not count until a leader resends them. The hard state records
+    /// Retains the corrupt entries behind `last`. They do not count until a leader resends them. The hard state records
     /// this if they may have followed an entry other than `last`: after a restart, the two parts would otherwise form a
     /// log that no leader ever had. Entries that were uncertain before stay uncertain, because there may be another
     /// such place behind them.

@@ -45,7 +45,7 @@ extension RaftEngine {
         guard halt == nil, !isStateCorrupt, !isQuarantined, peers[slot].mode == .replicate, mayRepair(slot) else {
             return
         }
-        // In a quiet cluster, the entry before which the peer has halted does not exist yet.
+        // In an idle cluster, the entry before which the peer has halted does not exist yet.
         if index == log.last.index.next, leaderTransfer == nil, !logSpace.isFull {
             return appendNoOp()
         }

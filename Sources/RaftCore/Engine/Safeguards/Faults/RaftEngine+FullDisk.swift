@@ -23,7 +23,7 @@ extension RaftEngine {
             }
         }
         scheduleSpaceProbe()
-        // Tell the leader how much is durable, and that no more will be for now.
+        // Report to the leader how much is durable, and that no more will be for now.
         sendDeferredReplies()
         transferLeadershipIfUnfit()
     }
@@ -89,7 +89,7 @@ extension RaftEngine {
 
     // MARK: Followers
 
-    /// Whether no further entries will become durable for now, so that an answer need not wait for them.
+    /// Whether no further entries will become durable for now, so that a reply need not wait for them.
     var isBlockedByFullDisk: Bool { logSpace.isFull && !log.isWritingEntries }
 
     /// Returns the entries that this node can accept from a leader. If its disk is full, these are the entries that the
@@ -107,8 +107,8 @@ extension RaftEngine {
 
     // MARK: Leaders
 
-    /// Records whether a peer's disk has space. A peer without space gets only probes, at growing intervals (rule P5).
-    /// Its heartbeat replies show when it has space again.
+    /// Records whether a peer's disk has space. A peer without space gets only probes, with exponential backoff
+    /// (rule P5). Its heartbeat replies show when it has space again.
     mutating func updateDiskState(of slot: Int, isDiskFull: Bool) {
         guard peers[slot].isDiskFull != isDiskFull else { return }
         peers[slot].isDiskFull = isDiskFull

@@ -26,8 +26,8 @@ extension RaftEngine {
     /// snapshot (rule C18).
     ///
     /// The successor must have reported that its state machine works. Otherwise halted nodes would pass leadership to
-    /// each other for ever. It must also have all committed entries. This node leads until then, because elections
-    /// would interrupt the snapshot that the successor may be receiving.
+    /// each other forever. It must also have all committed entries. This node leads until then, because elections would
+    /// interrupt the snapshot that the successor may be receiving.
     mutating func transferLeadershipIfUnfit() {
         guard role == .leader, leaderTransfer == nil, let slot = servingSuccessor, hasReported(slot),
             peers[slot].matchIndex >= commitIndex

@@ -1,11 +1,11 @@
 import RaftMembership
 
-// The rules for which messages a node trusts (rule N6). A node that connects may be wrong about its identity: a copied
-// directory, a wrong id, a test program. So an unexpected message only makes this node ask a question, and only the
-// answer has lasting consequences.
+// The validation of incoming messages (rule N6). A node that connects may be wrong about its identity: a copied
+// directory, a wrong id, a test program. So an unexpected message only makes this node send a query with a nonce, and
+// only the reply has lasting consequences.
 extension RaftEngine {
     /// The smallest jump of the term that is considered impossible. No cluster raises its term so far while one of its
-    /// members is away (rule V15).
+    /// members is offline (rule V15).
     private static let implausibleTermJump: UInt64 = 1 << 40
 
     /// Returns whether to process a message, by its sender, its addressee and the state of this node.
@@ -19,7 +19,7 @@ extension RaftEngine {
         if case .formationQuery = envelope.message { return true }
         // Ignore messages from an earlier incarnation of a member: its disk is gone (rule M7).
         if isSuperseded(envelope.from) {
-            // It may have connected before this node led, and would campaign for ever (rule M11).
+            // It may have connected before this node led, and would campaign forever (rule M11).
             if case .voteRequest = envelope.message {
                 notifyIfOutdated(envelope.from)
             }
@@ -34,7 +34,7 @@ extension RaftEngine {
         membership.highestIncarnations.contains { $0.id == member.id && $0.incarnation > member.incarnation }
     }
 
-    /// Returns whether a message has a term that its sender cannot have reached. One wrong number could use up all
+    /// Returns whether a message has a term that its sender cannot have reached. One corrupt number could exhaust all
     /// terms.
     private mutating func hasImplausibleTerm(_ message: Message, from sender: Member) -> Bool {
         guard let theirs = message.term, theirs > term, theirs.rawValue - term.rawValue >= Self.implausibleTermJump
@@ -47,7 +47,7 @@ extension RaftEngine {
         return true
     }
 
-    /// The number of this node's queries about itself, which the answers echo.
+    /// The nonce of this node's queries about its own membership, which the replies echo.
     var queryNonce: UInt64 { max(1, member.incarnation.rawValue &+ startID) }
 
     /// Asks nodes which cluster they belong to, and whether this node belongs to it. The incarnation of the nodes does

@@ -1,7 +1,7 @@
 import RaftMembership
 
-// Nodes that have lost their data. They return with a new incarnation, which the leader puts in the place of the old
-// one (rules M10, M11).
+// Nodes that have lost their data. They return with a new incarnation, which the leader substitutes for the old one
+// (rules M10, M11).
 extension RaftEngine {
     /// Returns whether this leader hears from exactly this member, and it has acknowledged entries of this term.
     func trusts(_ peer: Member) -> Bool {
@@ -21,8 +21,8 @@ extension RaftEngine {
     /// Returns whether this node neither grants a vote to a peer nor counts its vote.
     ///
     /// A peer that was rolled back may have forgotten a vote, or entries that only it and the last leader had. But if
-    /// the voters without doubt are no quorum, nobody could be elected to give it these entries again. Only a voter
-    /// outside a joint configuration can know that: for any other node, the cluster may have changed without it.
+    /// the other voters are no quorum, nobody could be elected to give it these entries again. Only a voter outside a
+    /// joint configuration can know that: for any other node, the cluster may have changed without it.
     package func withholdsVotes(from peer: Member) -> Bool {
         guard knownPeers.isRolledBack(peer) else { return false }
         return !isVoter || membership.isJoint
@@ -41,8 +41,8 @@ extension RaftEngine {
         notifyIfSuspect(slot)
     }
 
-    /// Tells a peer that lacks entries which it had acknowledged to take a new incarnation.
-    /// - Parameter number: The number of the peer's question; zero if the peer asked nothing.
+    /// Tells a peer that lacks entries which it had acknowledged to adopt a new incarnation.
+    /// - Parameter number: The nonce of the peer's query; zero if the notice is unsolicited.
     mutating func notifyIfSuspect(_ slot: Int, answering number: UInt64 = 0) {
         // The last condition is the peer's `canOthersElect`. Without that peer, this leader soon loses its quorum, and
         // the peer catches up in the next term.
@@ -55,8 +55,8 @@ extension RaftEngine {
         send(.outdatedIncarnation(message), to: peer)
     }
 
-    /// Counts a suspect again that has everything it had acknowledged. The reply that made it suspect was then wrong,
-    /// or came from another process (rule N6).
+    /// Clears the suspicion of a peer that has everything it had acknowledged. The reply that made it suspect was then
+    /// wrong, or came from another process (rule N6).
     mutating func clearSuspicion(of peer: Member, ifDisprovedBy reply: HeartbeatReply) {
         guard let slot = peerSlot(of: peer), peers[slot].isSuspect, reply.term == term, reply.hasMatch,
             reply.attempt == peers[slot].attempt, reply.matched >= peers[slot].matchIndex
@@ -97,7 +97,7 @@ extension RaftEngine {
         for peer in knownPeers.incarnations where isReturned(peer) {
             guard let slot = progress.firstIndex(where: { $0.member.id == peer.id && $0.departure == nil }),
                 let heard = peers[slot].times.lastHeard,
-                // If the old incarnation still answers, a second process uses a copy of its data.
+                // If the old incarnation still responds, a second process uses a copy of its data.
                 now - heard > options.electionTimeout.upperBound
             else { continue }
             guard let next = membership.demoting(lost: peer.id) ?? membership.replacing(peer) else { continue }
@@ -111,8 +111,8 @@ extension RaftEngine {
     // MARK: Incarnations that were used before (rule M11)
 
     /// Tells connected nodes that their id had a higher incarnation than theirs. A node that lost both its data and its
-    /// mark cannot know that. The notice may be lost, so it is repeated several times for each connection. Suspects
-    /// are told with each heartbeat.
+    /// mark cannot know that. The notice may be lost, so it is resent several times on each connection. Suspects are
+    /// told with each heartbeat.
     mutating func notifyOutdated() {
         for slot in progress.indices {
             notifyIfSuspect(slot)
@@ -132,7 +132,7 @@ extension RaftEngine {
     /// - Returns: whether the incarnation of `peer` is outdated and the peer was told so.
     @discardableResult
     mutating func notifyIfOutdated(_ peer: Member, answering number: UInt64 = 0) -> Bool {
-        // If the recorded member still answers, `peer` is a different node that was started with the same id.
+        // If the recorded member still responds, `peer` is a different node that was started with the same id.
         guard role == .leader, let highest = highestIncarnation(above: peer),
             !progress.indices.contains(where: { peers[$0].member.id == peer.id && isRecentlyActive($0) })
         else { return false }
@@ -145,10 +145,10 @@ extension RaftEngine {
         membership.highestIncarnations.first { $0.id == peer.id && $0 > peer }?.incarnation
     }
 
-    /// Takes the next incarnation, because the id of this node had a higher one before, or because this node lacks
+    /// Adopts the next incarnation, because the id of this node had a higher one before, or because this node lacks
     /// entries that it had acknowledged.
     mutating func receive(_ message: OutdatedIncarnation, from sender: Member, to addressee: Member) {
-        // A wrong number must not use up the incarnations of this id.
+        // A corrupt number must not exhaust the incarnations of this id.
         guard message.highest.canFollow(.unknown) else { return }
         guard addressee == member, message.highest >= member.incarnation, formation?.forming == nil else { return }
         let wasMember = isRemoved || configurations.last(naming: member) != nil

@@ -31,7 +31,7 @@ extension RaftEngine {
 
     // MARK: The leader
 
-    /// Appends a configuration with another audit, if `previous` is still in effect and no other change is under way.
+    /// Appends a configuration with another audit, if `previous` is still in effect and no other change is in progress.
     mutating func changeAudit(from previous: StateAudit, to audit: StateAudit) {
         guard role == .leader, commitIndex >= termStart, configurations.isSettled, !membership.isJoint,
             leaderTransfer == nil, !logSpace.isFull, membership.audit == previous, audit != previous
@@ -44,7 +44,7 @@ extension RaftEngine {
         append(next)
     }
 
-    /// Cancels the transfers of this node's state, because it was found wrong.
+    /// Cancels the snapshot transfers of this node's state, because it was found wrong.
     mutating func cancelSnapshotTransfersIfQuarantined() {
         guard isQuarantined else { return }
         leadership.transfers.removeAll { $0.phase != .catchingUp }
@@ -58,7 +58,7 @@ extension RaftEngine {
     /// own may be the only right one. The cluster must still be able to commit, or no state could be chosen.
     func preservesState(of slot: Int) -> Bool {
         guard membership.audit.isUndecided, quorum.contains(slot), !peers[slot].asksForSnapshot else { return false }
-        // Just after an election, the other voters have yet to prove that they store.
+        // Just after an election, the other voters have yet to prove that they persist entries.
         return !isAwaitedByQuorum(slot) || now - times.elected < 4 * options.electionTimeout.upperBound
     }
 

@@ -1,6 +1,6 @@
 import RaftMembership
 
-// A disk that stalls (rule D5). Heartbeats need no disk, so Raft alone would keep such a leader in office, although it
+// A disk that stalls (rule D5). Heartbeats need no disk, so Raft alone would never replace such a leader, although it
 // can apply nothing.
 extension RaftEngine {
     /// Checks this leader's disk, and steps down if it stalls while others could do better. Runs with each heartbeat.
@@ -44,8 +44,9 @@ extension RaftEngine {
 
     /// Writes the hard state if commits may have waited for a read during `diskStall`. Runs with each heartbeat.
     ///
-    /// Only a pending write shows that a disk hangs. But a leader at its limit of uncommitted entries appends nothing,
-    /// not even a pulse. If its quorum needs a peer for which it cannot read, it would lead for ever (rules D5, P8).
+    /// Only a pending write shows that a disk has stalled. But a leader at its limit of uncommitted entries appends
+    /// nothing, not even a pulse. If its quorum needs a peer for which it cannot read, it would lead forever (rules D5,
+    /// P8).
     private mutating func probeDiskIfBlocked() {
         // A transfer that times out is offered again and forgets its read, so any unfinished one counts.
         let isReading = progress.contains(where: \.isReading) || transfers.contains { $0.phase != .catchingUp }
@@ -60,7 +61,7 @@ extension RaftEngine {
         persist()
     }
 
-    /// Whether a leader with a stalled disk gives way (rule D5).
+    /// Whether a leader with a stalled disk must step down (rule D5).
     ///
     /// Disks often share their storage and stall together, and an election would then only prolong the outage. So the
     /// others must have stored what this leader could not. They need a lead of `diskStall`, because one of several
@@ -71,15 +72,15 @@ extension RaftEngine {
         return canOthersElect && (isOutpaced || stallTime > 5 * options.diskStall)
     }
 
-    /// Keeps the leadership while the disk stalls and no quorum does better. Waiting calls fail with an unknown outcome
-    /// after some time (rules D5, W1).
+    /// Schedules the timeout of pending proposals, which then fail with an unknown outcome. The node remains the leader
+    /// while its disk stalls and no quorum does better (rules D5, W1).
     private mutating func scheduleStallTimeout() {
         guard times.proposalExpiry == .distantFuture, indexStoredByOthers <= log.flushed else { return }
         times.proposalExpiry = now + 4 * options.diskStall
         effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: true)))
     }
 
-    /// Lets callers wait without a time limit again, once no write is late.
+    /// Cancels the timeout of pending proposals once no write is late.
     mutating func cancelStallTimeout() {
         if !logSpace.isFull, !isDiskStalled() {
             times.proposalExpiry = .distantFuture
@@ -89,8 +90,8 @@ extension RaftEngine {
     /// The age of the oldest pending write in nanoseconds; zero if there is none.
     private var stallTime: UInt64 { now - (times.writes.first?.submitted ?? now) }
 
-    /// Gives up the leadership because this disk stalls, without waiting for any write. Other nodes may commit what was
-    /// proposed here, so its outcome is unknown (rule D5).
+    /// Steps down because this disk stalls, without waiting for any write. Other nodes may commit what was proposed
+    /// here, so its outcome is unknown (rule D5).
     private mutating func stepDownForDiskStall() {
         effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: false)))
         if let slot = successors.first(where: { peers[$0].matchIndex == log.last.index }) {

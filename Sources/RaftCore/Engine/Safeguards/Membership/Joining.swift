@@ -58,7 +58,7 @@ struct Joining: Hashable, Sendable {
 
     mutating func begin(_ formation: Formation) { self.formation = formation }
 
-    /// Ends the formation, and returns the calls that wait for it.
+    /// Completes the formation, and returns the calls that wait for it.
     mutating func completeFormation() -> [CallID] { formation.take()?.calls ?? [] }
 
     mutating func addCall(_ id: CallID) { formation?.calls.append(id) }

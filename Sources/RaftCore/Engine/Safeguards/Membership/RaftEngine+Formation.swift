@@ -210,11 +210,12 @@ extension RaftEngine {
         formIfAllAnswered()
     }
 
-    /// Reacts to a node that shows that a cluster of this name exists. A founder abandons its bootstrap, so that the
+    /// Handles a node that shows that a cluster of this name exists. A founder abandons its bootstrap, so that the
     /// cluster can adopt it.
     private mutating func handleNamesake(_ survivor: Namesake) {
         guard let formation, formation.forming == nil else { return }
-        // A founder that waits for the initiator meets the other founders when they have joined the new cluster.
+        // A founder that waits for the initiator sees the other founders as namesakes when they have joined the new
+        // cluster.
         guard isPristine, formation.isInitiator || !formation.names(survivor.member.id) else { return }
         abandonFormation(because: survivor)
     }
@@ -287,7 +288,7 @@ extension RaftEngine {
     ) {
         // The message is valid only for the member that answered that it has no data, and only while that is true.
         guard addressee == member, mayBeAdopted(by: sender) else { return }
-        // Any node that connects can send this message, so only the answer to a question is trusted (rule N6).
+        // Any node that connects can send this message, so only the reply to a query is trusted (rule N6).
         queryMembership(from: [sender.id])
     }
 

@@ -5,11 +5,11 @@ package struct Departure: Hashable, Sendable {
     /// The index of the configuration that leaves it out.
     var configuration: LogIndex
     var addresses: [String]
-    /// The first round whose answer shows that the node knows of its removal.
+    /// The first round whose reply shows that the node knows of its removal.
     var confirmingRound: UInt64?
 }
 
-// Members that leave the cluster. The leader tells a removed node of its removal; the node trusts only a committed
+// Members that leave the cluster. The leader notifies a removed node of its removal; the node trusts only a committed
 // configuration, and then stops (rules M4, M6).
 extension RaftEngine {
     /// The time for which a leader tries to tell a node of its committed removal, in nanoseconds.
@@ -23,7 +23,7 @@ extension RaftEngine {
         return (change?.unanswered ?? []) + departing
     }
 
-    /// Records that a heartbeat told a removed node the commit index. An answer to the next round, or to a later one,
+    /// Records that a heartbeat told a removed node the commit index. A reply to the next round, or to a later one,
     /// then shows that the node knows of its removal.
     mutating func recordDeparture(_ slot: Int, told commit: LogIndex) {
         guard let departure = peers[slot].departure, departure.confirmingRound == nil,
@@ -66,9 +66,9 @@ extension RaftEngine {
 
     // MARK: The removed node
 
-    /// Tells a node that it was removed, if a committed configuration leaves it out (rule M6). This happens when the
+    /// Notifies a node that it was removed, if a committed configuration leaves it out (rule M6). This happens when the
     /// node connects or asks for votes, whatever the answer to its request is. Learners never ask for votes.
-    /// - Parameter number: The number of the peer's question; zero if the peer asked nothing.
+    /// - Parameter number: The nonce of the peer's query; zero if the notice is unsolicited.
     mutating func notifyIfRemoved(_ peer: Member, answering number: UInt64 = 0) {
         let known = committed
         guard !isMember(peer), !known.membership.isEmpty, known.membership.highestIncarnations.contains(peer) else {
@@ -82,8 +82,8 @@ extension RaftEngine {
         guard !isRemoved, named > .zero, message.configuration.index > named.index else { return }
         let isAnswer = message.answers == queryNonce || (message.answers == election.campaign && election.campaign > 0)
         guard isAnswer else {
-            // The sender's information may be old, so ask all members (rule N6). An answer that comes too late is
-            // repeated at the next campaign.
+            // The sender's information may be old, so ask all members (rule N6). A reply that comes too late is resent
+            // at the next campaign.
             if message.answers == 0 {
                 queryMembership(from: [sender.id] + others.map(\.id).filter { $0 != sender.id })
             }

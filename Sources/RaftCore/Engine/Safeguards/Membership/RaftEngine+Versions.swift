@@ -14,8 +14,8 @@ struct KnownPeers: Hashable, Sendable {
     private(set) var outdatedNotices: [NodeID: Int] = [:]
     /// The versions that connected nodes have reported in their current run.
     private(set) var versions: [NodeID: Versions] = [:]
-    /// The peers that have shown an earlier run than the one remembered, each with the time of that, until they store
-    /// again (rule M10). An id occurs once, and `PeerRuns` limits their number.
+    /// The peers that have shown an earlier run than the one remembered, each with the time of that, until they persist
+    /// entries again (rule M10). An id occurs once, and `PeerRuns` limits their number.
     private var rollbacks: [NodeID: Rollback] = [:]
 
     private struct Rollback: Hashable, Sendable {
@@ -51,14 +51,15 @@ struct KnownPeers: Hashable, Sendable {
         incarnations.removeAll { $0 == peer }
     }
 
-    /// Returns whether a peer was rolled back, and has not proven since that it stores.
+    /// Returns whether a peer was rolled back, and has not proven since that it persists entries.
     func isRolledBack(_ peer: Member) -> Bool { rollbacks[peer.id]?.incarnation == peer.incarnation }
 
     mutating func recordRollback(of peer: Member, at now: Instant) {
         rollbacks[peer.id] = Rollback(incarnation: peer.incarnation, detected: now)
     }
 
-    /// Ends the doubt about a peer, unless its proof is so old that it may come from the run before the rollback.
+    /// Clears the record of a peer's rollback, unless its proof is so old that it may come from the run before the
+    /// rollback.
     mutating func clearRollback(of peer: Member, detectedBefore proof: Instant) {
         guard isRolledBack(peer), let rollback = rollbacks[peer.id], rollback.detected < proof else { return }
         rollbacks[peer.id] = nil

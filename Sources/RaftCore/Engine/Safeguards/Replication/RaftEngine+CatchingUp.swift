@@ -1,6 +1,6 @@
 import RaftMembership
 
-// Whether a node knows enough to answer reads of any age (rule R8). That follows from its log and from the commit index
+// Whether a node knows enough to serve reads of any age (rule R8). That follows from its log and from the commit index
 // in its hard state, so it needs no record of its own.
 extension RaftEngine {
     /// Whether the state machine was given all that was committed when this incarnation became a member, and all that
@@ -17,8 +17,8 @@ extension RaftEngine {
         return appliedIndex >= joined
     }
 
-    /// Whether this node knows a leader, or an election may still be under way. Otherwise other nodes may have a leader
-    /// that this node does not reach, so its callers should ask one of them.
+    /// Whether this node knows a leader, or an election may still be in progress. Otherwise other nodes may have a
+    /// leader that this node does not reach, so its callers should ask one of them.
     package var expectsLeader: Bool { leader != nil || election.timeouts < 6 }
 
     /// Whether this node will soon apply the commands that it forwards (rule W9).

@@ -3,7 +3,7 @@ import RaftMembership
 // In the paper, a follower learns the commit index with the next AppendEntries request. An idle follower would then
 // apply an entry up to a heartbeat interval late, so the leader sends it an extra heartbeat, a *commit notice*.
 extension RaftEngine {
-    /// Tells an idle peer the new commit index with a heartbeat, usually after a short delay, which gives the next
+    /// Sends the new commit index to an idle peer in a heartbeat, usually after a short delay, which gives the next
     /// request a chance to carry it.
     mutating func announceCommit(for slot: Int) {
         guard peers[slot].lacks(commit: commitIndex) else { return }
@@ -22,7 +22,7 @@ extension RaftEngine {
         for slot in progress.indices where peers[slot].lacks(commit: leadership.noticedCommit) {
             sendHeartbeat(to: slot)
         }
-        // The next request may still carry a commit that is younger than this notice.
+        // The next request may still carry a commit index that is newer than this notice.
         for slot in progress.indices where peers[slot].mode == .replicate {
             announceCommit(for: slot)
         }

@@ -45,7 +45,7 @@ struct LogSizes: Hashable, Sendable {
 // and frequent, but the one sent to a member that has missed entries is as large as the state.
 extension RaftEngine {
     /// Returns the index after which the log is retained for offline members, when `snapshot` becomes the newest one;
-    /// nil if this node keeps nothing for them.
+    /// nil if this node retains nothing for them.
     /// - Parameter bytes: The value of `EngineLog.appendedBytes` at its position.
     mutating func retainForOfflineMembers(before snapshot: Snapshot, bytes: UInt64) -> LogIndex? {
         guard snapshots.isStored, options.logPinnedBytes > 0, !isLowOnSpace else { return nil }

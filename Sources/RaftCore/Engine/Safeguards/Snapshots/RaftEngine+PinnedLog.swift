@@ -28,7 +28,7 @@ extension RaftEngine {
         return log.appendedBytes - transfers[at].meter.pinnedFrom <= max(transfers[at].snapshot.size, 64 << 10)
     }
 
-    /// Completes or aborts transfers. A leader calls this with each heartbeat.
+    /// Completes or aborts snapshot transfers. A leader calls this with each heartbeat.
     mutating func reviewSnapshotTransfers() {
         guard !transfers.isEmpty || !leadership.transferBackoffs.isEmpty else { return }
         for slot in progress.indices {
@@ -77,7 +77,7 @@ extension RaftEngine {
         return !(snapshots.isStored && condition.hasSurplusSpace)
     }
 
-    /// Releases the log, and forgets earlier attempts.
+    /// Unpins the log, and resets the backoff.
     mutating func completeSnapshotTransfer(to slot: Int) {
         let peer = peers[slot].member
         leadership.transfers.removeAll { $0.member == peer }
@@ -93,7 +93,7 @@ extension RaftEngine {
         abortSnapshotTransfer(to: slot, because: .streamFailed(error))
     }
 
-    /// Releases the view and the log of a transfer, and doubles the wait before the next one.
+    /// Releases the view and the log of a transfer, and doubles the backoff before the next one.
     mutating func abortSnapshotTransfer(to slot: Int, because reason: AbortReason) {
         guard let at = transferIndex(slot) else { return }
         let transfer = leadership.transfers.remove(at: at)
@@ -151,7 +151,7 @@ extension RaftEngine {
         leadership.transferBackoffs.first { $0.member.id == peer }?.aborted
     }
 
-    /// Returns whether the next transfer to a peer must still wait.
+    /// Returns whether the backoff before the next snapshot transfer to a peer is still running.
     func isBackingOff(from peer: Member) -> Bool {
         leadership.transferBackoffs.contains { $0.member == peer && now < $0.retryAt }
     }

@@ -6,11 +6,12 @@ enum SnapshotUrgency {
     case routine
     /// A peer may be waiting for it. It is throttled, but not confined to this node's slots.
     case awaited
-    /// A call waits for it, or the node is in trouble without it. It is written at full speed.
+    /// A call waits for it, or the node needs it to free disk space or to repair itself. It is written at full speed.
     case urgent
 }
 
-// The engine's part of calm snapshots (rule S12). `SnapshotThrottle` acts on these values; the engine itself does not.
+// The engine's part of snapshot throttling (rule S12). `SnapshotThrottle` acts on these values; the engine itself does
+// not.
 extension RaftEngine {
     /// The length of a node's round-robin slot, in entries.
     static var entriesPerSnapshotSlot: UInt64 { 2048 }
