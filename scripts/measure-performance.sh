@@ -5,8 +5,9 @@
 # usage: scripts/measure-performance.sh DIRECTORY [PART...]
 #
 # DIRECTORY is on the disk to measure. By default all parts are measured. The page Performance shows the parts
-# `chart`, `comparison`, `tradeoffs` and `steady`.
+# `embedded`, `chart`, `comparison`, `tradeoffs` and `steady`.
 #
+#   embedded       Raft.propose in memory and with LMDB, beside etcd's Raft library; 3 minutes, and needs no raftd
 #   chart          writes of raftd and etcd in turn, in runs of 10 s; 7 minutes
 #   comparison     reads, watches, failover and more loads beside etcd, in short runs; 6 minutes
 #   tradeoffs      an idle cluster, the CPU time of a put, and failover with equal timers, beside etcd; 15 minutes
@@ -23,11 +24,12 @@
 # with them: scripts/show-performance.py DIRECTORY Documentation.docc/Performance.md
 #
 #   RUNS       the number of runs for each median; by default 5
+#   DURATION   the seconds of a run of `embedded` and `measurements`; by default 2
 #   KEYS       the number of keys of the large state; by default 1000000
 #   BEFORE     the directory of an earlier raftd, which `chart`, `costs` and `steady` measure too
 #   BINARIES   the directory of raftd, with the traits TLS, Etcd and SQLite, and raft-bench; by default they are built as for `make install`
 set -euo pipefail
-all='chart|comparison|tradeoffs|costs|steady|contention|measurements|large|growth|keyvalue|sql'
+all='embedded|chart|comparison|tradeoffs|costs|steady|contention|measurements|large|growth|keyvalue|sql'
 usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [$all]..." >&2; exit 64; }
 [ $# -ge 1 ] || usage
 parts=("${@:2}")
@@ -35,7 +37,7 @@ parts=("${@:2}")
 for part in "${parts[@]}"; do [[ $part =~ ^($all)$ ]] || usage; done
 mkdir -p "$1"
 results=$(cd "$1" && pwd)
-export TMPDIR=$results RUNS=${RUNS:-5} DURATION=2
+export TMPDIR=$results RUNS=${RUNS:-5} DURATION=${DURATION:-2}
 cd "$(dirname "$0")/.."
 file_system=$(df --output=fstype "$results" | tail -n 1)
 if [ "$file_system" = tmpfs ]; then
@@ -43,7 +45,9 @@ if [ "$file_system" = tmpfs ]; then
     exit 1
 fi
 for program in openssl python3; do command -v $program >/dev/null || scripts/install-packages.sh $program >&2; done
-python3 -c 'import matplotlib' 2>/dev/null || scripts/install-packages.sh python3-matplotlib >&2
+if [[ ${parts[*]} = *chart* ]]; then
+    python3 -c 'import matplotlib' 2>/dev/null || scripts/install-packages.sh python3-matplotlib >&2
+fi
 
 binaries=${BINARIES:-.build/static/release}
 if [ -z "${BINARIES:-}" ]; then
@@ -53,7 +57,6 @@ if [ -z "${BINARIES:-}" ]; then
             --product $product >&2
     done
 fi
-version=$("$binaries/raftd" --version)
 
 # Three processes with default settings, and values of 256 bytes. An option in the arguments replaces one from here.
 bench() {
@@ -92,6 +95,24 @@ measure_loads() {
     } >"$results/recoveries.json"
 }
 
+# The libraries alternate, so that a slow phase of the host affects both.
+measure_embedded() {
+    command -v go >/dev/null || scripts/install-packages.sh golang-go >&2
+    [ -d /usr/share/gocode/src/go.etcd.io/etcd/raft ] || scripts/install-packages.sh golang-etcd-server-dev >&2
+    GO111MODULE=off GOPATH=/usr/share/gocode go build -o "$results/measure-etcd-raft" scripts/measure-etcd-raft.go
+    release=$(dpkg-query --show --showformat '${source:Upstream-Version}' golang-etcd-server-dev)
+    for _ in $(seq "$RUNS"); do
+        for clients in 1 64 1024; do
+            "$results/measure-etcd-raft" -system "etcd/raft $release" -size 16 -clients $clients -duration "${DURATION}s"
+            for storage in memory lmdb; do
+                bench --level inprocess --transport memory --storage $storage --size 16 --clients $clients
+            done
+        done
+    done >"$results/embedded.json"
+    echo "Measured on $(date +%F), commit $(git rev-parse --short HEAD || echo unknown): medians of $RUNS runs of $DURATION s." \
+        "The host has $(nproc) cores, and $file_system on its disk." >"$results/embedded.txt"
+}
+
 # Prints the rows as they come, because they take minutes.
 measure_table() {
     rm -f "$results/$1.json"
@@ -99,6 +120,7 @@ measure_table() {
 }
 
 describe_host() {
+    version=$("$binaries/raftd" --version)
     processor=$(awk -F ': ' '/^model name/ { print $2; exit }' /proc/cpuinfo)
     memory=$(awk '/^MemTotal/ { printf "%.0f", $2 / 1048576 }' /proc/meminfo)
     cat <<END
@@ -110,6 +132,10 @@ END
 for part in "${parts[@]}"; do
     say "$part"
     case $part in
+    embedded)
+        measure_embedded
+        continue
+        ;;
     comparison)
         rm -f "$results/comparison.json"
         BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" --rounds "$RUNS"

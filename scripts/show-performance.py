@@ -3,9 +3,9 @@
 
 usage: scripts/show-performance.py DIRECTORY [PAGE]
 
-DIRECTORY has the results. PAGE is Performance.md, which shows `chart`, `tradeoffs` and an excerpt of `comparison` and `steady`: its
-tables are replaced, and so is the plot beside it, which the README shows too and which needs matplotlib. Without PAGE, all results
-are printed in full. The files large.json and growth.json can also come
+DIRECTORY has the results. PAGE is Performance.md, which shows `embedded`, `chart`, `tradeoffs` and an excerpt of `comparison` and
+`steady`: its tables are replaced, and so is the plot beside it, which the README shows too and which needs matplotlib. Without PAGE,
+all results are printed in full. The files large.json and growth.json can also come
 from `raft-bench --table large --save DIRECTORY/large.json`, and likewise for growth.
 """
 import itertools
@@ -72,6 +72,20 @@ def show_calls(part, client, workload):
     head = [f"{workload}/s", etcd_release(part), "ratio", "latency in ms", "etcd", "CPU time in µs", "etcd", "ratio"]
     name = "etcd's Go client" if client == "go" else client
     table(f"{workload.capitalize()} with {name}", ["clients", *head], rows)
+
+
+def show_embedded():
+    describe_host("embedded")
+    groups = {}
+    for line in read("embedded"):
+        groups.setdefault((line["storage"] == "lmdb", line["clients"], line.get("system", "swift-raft")), []).append(line)
+    rows = []
+    for (is_durable, clients, system), runs in sorted(groups.items()):
+        errors = sum(line.get("errors", 0) for line in runs)
+        p50, p99, cpu = (number(median(line[key] for line in runs)) for key in ("p50_us", "p99_us", "cpu_us"))
+        rows.append(["LMDB" if is_durable else "memory", f"{clients:,}", system,
+                     spread(runs) + (f", and {errors:,} errors" if errors else ""), f"{p50} / {p99}", cpu])
+    table("Writes in one process", ["storage", "callers", "library", "writes/s", "latency in µs", "CPU time in µs"], rows)
 
 
 def show_chart():
@@ -271,7 +285,8 @@ def show_measurements():
 
 
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
-parts = [part for part in (("chart", "chart.json", show_chart),
+parts = [part for part in (("embedded", "embedded.json", show_embedded),
+                           ("chart", "chart.json", show_chart),
                            ("comparison", "comparison.json", show_comparison),
                            ("tradeoffs", "tradeoffs.json", show_tradeoffs),
                            ("costs", "costs.json", show_costs),
