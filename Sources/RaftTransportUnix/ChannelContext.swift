@@ -29,6 +29,14 @@ public struct ChannelContext: Sendable {
     /// Runs a task on the node's event loop, unless the node has stopped. Call it from any thread.
     public func execute(_ task: @escaping @Sendable () -> Void) { queue.execute(task) }
 
+    /// Throws unless the process has the threads and file descriptors for this many more event loops.
+    ///
+    /// Call it right before you create an event loop group, because SwiftNIO traps at such a limit. It blocks briefly.
+    /// - Throws: `TransportError` that names the limit.
+    public func checkResources(forEventLoops count: Int) throws(TransportError) {
+        do { try ResourceShortage.check(eventLoops: count) } catch { throw TransportError("\(error)") }
+    }
+
     /// Connects a socket as the built-in transport does, but without TLS. Call it on the node's event loop.
     ///
     /// It resolves a host name on another thread, and calls `initializer` for each IP address that it tries. Its TCP

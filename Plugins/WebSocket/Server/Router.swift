@@ -70,6 +70,9 @@ final class Router: Sendable {
             guard state.routes[key] == nil else {
                 throw TransportError("another node of this process listens on the path \(key.path): choose another")
             }
+            if state.group == nil {
+                try route.context.checkResources(forEventLoops: 1)
+            }
             let eventLoop = (state.group ?? startThread(&state)).next()
             state.routes[key] = route
             guard let port = key.port else { return nil }

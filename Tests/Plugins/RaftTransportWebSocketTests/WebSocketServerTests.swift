@@ -1,10 +1,13 @@
 import NIOCore
+import NIOPosix
 import RaftCore
+import RaftPlatform
 import RaftTesting
 import RaftTracing
 import TestHelpers
 import Testing
 
+@testable import RaftTransportUnix
 @testable import RaftTransportWebSocket
 
 @Suite("The port of the transport websocket", .timeLimit(.minutes(3)))
@@ -137,5 +140,29 @@ struct WebSocketServerTests {
             #expect(try await host.request("/a").status == 101)
         }
         await #expect(throws: (any Error).self) { try await RawClient(to: host.port) }
+    }
+
+    @Test("Without descriptors for its thread, the transport names the limit, and can listen later")
+    func noDescriptors() async {
+        // The limit holds for a whole process.
+        await #expect(processExitsWith: .success) { try await WebSocketServerTests.listenWithoutDescriptors() }
+    }
+
+    private static func listenWithoutDescriptors() async throws {
+        let host = try await TestHost()
+        let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
+        let context = ChannelContext(
+            eventLoop: eventLoop, queue: EventLoopQueue(eventLoop: eventLoop, owning: nil), tracer: .silent)
+        let route = Route(context: context) { $0.close() }
+        let key = Router.Key(port: nil, path: "/raft")
+        let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+        var former = rlimit()
+        getrlimit(resource, &former)
+        setrlimit(resource, [rlimit(rlim_cur: 0, rlim_max: former.rlim_max)])
+        var failure = ""
+        do { try await host.transport.router.add(route, at: key) } catch { failure = "\(error)" }
+        setrlimit(resource, &former)
+        try #require(failure.contains("ulimit -n"))
+        try await host.transport.router.add(route, at: key)
     }
 }
