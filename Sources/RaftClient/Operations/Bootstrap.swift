@@ -23,6 +23,12 @@ package struct Bootstrap: OperatorCall {
         for member in members where !seen.insert(member.node).inserted {
             throw RaftError(.formation, "node \(member.node) is named twice: name every member once")
         }
+        // Before the audit log gets the call.
+        do throws(TransportError) {
+            for member in members { try MemberAddress.checkCredentials(in: member.address) }
+        } catch {
+            throw RaftError(.formation, error.message)
+        }
     }
 }
 

@@ -18,7 +18,7 @@ package struct ChangeMembership: OperatorCall {
         self.expected = expected
     }
 
-    /// Limits the lists, because the driver's work grows faster than they do.
+    /// Limits the lists, because the driver's work grows faster than they do. Keeps credentials out of the audit log.
     package func validate() throws(RaftError) {
         func check(_ count: Int, _ items: String, atMost limit: Int) throws(RaftError) {
             guard count > limit else { return }
@@ -30,6 +30,11 @@ package struct ChangeMembership: OperatorCall {
             case .setVoters(let ids): try check(ids.count, "voters", atMost: Membership.maximumMembers)
             case .add(_, let addresses, _), .setAddresses(_, let addresses):
                 try check(addresses.count, "addresses for one node", atMost: Int(UInt8.max))
+                do throws(TransportError) {
+                    for address in addresses { try MemberAddress.checkCredentials(in: address) }
+                } catch {
+                    throw RaftError(.changeRejected, error.message)
+                }
             case .promote, .demote, .remove, .raiseVersion: break
             }
         }

@@ -7,6 +7,8 @@ package enum MemberAddress {
     /// The addresses of a plugin's transport begin with a scheme of their own, such as `wss:`, and stay as they are.
     /// - Throws: `TransportError` if no transport could connect there.
     package static func parse(_ text: String) throws(TransportError) -> String {
+        // First, because the other errors quote the address.
+        try checkCredentials(in: text)
         try RaftAddress.checkCharacters(of: text)
         let builtIn = hasOwnScheme(text) ? nil : try RaftAddress(text)
         guard (builtIn ?? socket(ofURL: text))?.isWildcard != true else {
@@ -14,6 +16,15 @@ package enum MemberAddress {
                 "\(text) is a wildcard address, and no program can connect to it: use the host's own address or name")
         }
         return builtIn?.description ?? text
+    }
+
+    /// Throws if the address has a user or a query, where a URL carries credentials. The error does not quote it.
+    ///
+    /// Addresses are not confidential: logs, the status and backups have them.
+    static func checkCredentials(in text: String) throws(TransportError) {
+        guard !text.hasPrefix("unix:"), text.contains("@") || text.contains("?") else { return }
+        throw TransportError(
+            "an address has a user or a query, which logs would show: remove it, and give secrets to the transport")
     }
 
     /// Returns whether the text begins with the scheme of a plugin. `HOST:PORT` does not: it only lacks its `tcp:`.

@@ -1,4 +1,6 @@
 import ArgumentParser
+import RaftClient
+import RaftCore
 import RaftPlatform
 import RaftTracing
 
@@ -44,6 +46,20 @@ extension Raftctl {
             return "'\(command)' is a command of the daemon, on the host of a node: see raftd \(command) --help"
         }
         let advice = UsageAdvice(for: outline(Self.self), help: helpMessage(), forms: forms)
-        return EscapedText.line(advice.line(for: message(for: error), arguments: arguments))
+        let message = message(for: error)
+        return EscapedText.line(advice.line(for: addressMistake(in: message) ?? message, arguments: arguments))
+    }
+
+    /// Returns what is wrong with the address, if the parser's message rejects an `ID=ADDRESS`.
+    ///
+    /// That message has no reason, and quotes the value, which may contain a password.
+    private static func addressMistake(in message: String) -> String? {
+        guard message.contains("<id=address>'") || message.contains("<id[=address]>'"),
+            let start = message.firstRange(of: "The value '"), let end = message.ranges(of: "' is invalid for '").last
+        else { return nil }
+        let rest = message[start.upperBound..<end.lowerBound].drop(while: \.isNumber)
+        guard rest.hasPrefix("=") else { return nil }
+        do { _ = try MemberAddress.parse(String(rest.dropFirst())) } catch { return error.message }
+        return nil
     }
 }

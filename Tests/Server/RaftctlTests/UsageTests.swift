@@ -72,12 +72,24 @@ struct UsageTests {
             ("--timeout 5 status", "such as 30s"), ("lease grant 30", "such as 30s"), ("member add 4", "4=unix:"),
             ("member remove x", "the number of a node"), ("member change x", "4=tcp:"),
             ("put a", "'<value>'; example: raftctl put colour red"), ("get a b", "example: raftctl get colour"),
+            ("member add 4=ws://0.0.0.0:80/raft", "is a wildcard address"),
+            ("member change 1 4=node4:7101", "does not begin with unix: or tcp:"),
             ("restore monday.backup", "see raftd restore --help"),
             ("trace --level loud", "write one of trace, debug, "),
         ])
     func corrections(line: String, correction: String) {
         let text = advice(words(line))
         #expect(text.contains(correction) && !text.contains("\n"), "\(text)")
+    }
+
+    @Test(
+        "An address with credentials is rejected, and not quoted", .slow,
+        arguments: ["member add 4=", "member change 1 4=", "bootstrap --member=1="],
+        ["wss://u:SEKRET@host/raft", "wss://host/raft?token=SEKRET", "tcp:u:SEKRET@host:1"])
+    func credentials(command: String, address: String) {
+        let text = advice(words(command + address))
+        #expect(text.contains("has a user or a query"), "\(text)")
+        #expect(!text.contains("SEKRET"))
     }
 
     @Test("A URL as endpoint is called an HTTP address")

@@ -98,4 +98,20 @@ struct AuditLogTests {
         #expect(!event.message.contains("="))
         #expect(all.utf8.count < 3000)
     }
+
+    @Test(
+        "A call with credentials in an address is rejected, and neither the log nor the answer has them",
+        arguments: ["wss://u:SEKRET@host/raft", "wss://host/raft?token=SEKRET"])
+    func credentials(address: String) throws {
+        let channel = try connect(as: .operate)
+        let requests: [ClientRequest] = [
+            .change([.add(4, addresses: [address])]), .change([.setAddresses(4, [address])]),
+            .call(Bootstrap([1: address])),
+        ]
+        try send(requests, on: channel)
+        let answers = try harness.received(on: channel).messages.map { "\($0)" }
+        #expect(answers.count { $0.contains("has a user or a query") } == requests.count)
+        #expect(!answers.joined().contains("SEKRET"))
+        #expect(!harness.sink.events.contains { "\($0.message) \($0.fields)".contains("SEKRET") })
+    }
 }
