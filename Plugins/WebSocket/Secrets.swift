@@ -79,6 +79,14 @@ final class SecretsFile: Sendable {
     /// The secret that this process sends.
     var first: Secret { state.withLock { $0.secrets[0] } }
 
+    /// The warning for the status, from a failed reload until one succeeds.
+    var problem: RaftProblem? {
+        guard let reason = state.withLock({ $0.problem }) else { return nil }
+        return RaftProblem(
+            "the old secrets stay in use: \(reason)",
+            advice: "correct the file of secrets, because the node cannot restart with it; it is read every second")
+    }
+
     /// Returns the secret in the value of a header `Authorization`; nil if it has none of the file.
     func secret(in authorization: String) -> Secret? {
         let words = authorization.utf8.split(separator: UInt8(ascii: " "), maxSplits: 1)

@@ -51,12 +51,13 @@ public final class WebSocketTransport: Sendable {
 
     let dialer: Dialer
     let router: Router
+    let secrets: SecretsFile
 
     /// Reads the files of the options. It opens no socket and starts no thread before a node does.
     /// - Parameter tracer: The tracer for rejected requests and for changes of the secrets.
     /// - Throws: ``OptionError``.
     public init(_ options: Options, tracer: RaftTracer = .default) throws {
-        let secrets = try SecretsFile(at: options.secretsFile, tracer: tracer)
+        secrets = try SecretsFile(at: options.secretsFile, tracer: tracer)
         dialer = try Dialer(options, secrets: secrets)
         router = Router(secrets: secrets, rejections: RejectionLog(tracer: tracer))
     }
@@ -117,7 +118,10 @@ extension TransportProvider {
     ///     the connections that your server passes to ``WebSocketTransport/serve(_:inbound:write:)``.
     public static func webSocket(_ transport: WebSocketTransport, listeningOn addresses: [String]) -> TransportProvider
     {
-        .channels(listeningOn: addresses, supportsDiscovery: false) { NodeChannels(transport: transport, context: $0) }
+        .channels(
+            listeningOn: addresses, supportsDiscovery: false,
+            problems: { transport.secrets.problem.map { [$0] } ?? [] },
+            makeProvider: { NodeChannels(transport: transport, context: $0) })
     }
 }
 

@@ -63,9 +63,12 @@ extension TransportProvider {
     ///   - addresses: The addresses on which this node listens.
     ///   - supportsDiscovery: Whether other nodes can reach this one at an address on which it listens, or which a
     ///     discovery lists. Otherwise the node rejects discovery and the autopilot.
+    ///   - problems: Returns what the cluster's status should report about the transport, such as credentials that
+    ///     cannot be reloaded. Called regularly, from any thread; must not block.
     ///   - makeProvider: Called once, when the node starts.
     public static func channels(
         listeningOn addresses: [String], supportsDiscovery: Bool = true,
+        problems: @escaping @Sendable () -> [RaftProblem] = { [] },
         makeProvider: @escaping @Sendable (ChannelContext) -> any ChannelProvider
     ) -> TransportProvider {
         TransportProvider { context in
@@ -75,6 +78,7 @@ extension TransportProvider {
                 ChannelContext(eventLoop: environment.eventLoop, queue: answers, tracer: context.tracer))
             var options = ConnectionOptions()
             options.supportsDiscovery = supportsDiscovery
+            options.problems = problems
             let transport = ChannelTransport(
                 context: context, provider: provider, listeningOn: addresses, options: options,
                 environment: environment, answers: answers)

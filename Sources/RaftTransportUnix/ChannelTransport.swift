@@ -30,6 +30,8 @@ package final class ChannelTransport: Transport {
     private let listening = Mutex(Listening())
     package let longestReconnectPause: Duration
     package let supportsDiscovery: Bool
+    /// Returns the problems of the provider, for the status. It does not block.
+    package let problems: @Sendable () -> [RaftProblem]
 
     private struct Listening {
         var channels: [any Channel] = []
@@ -47,6 +49,7 @@ package final class ChannelTransport: Transport {
         self.environment = environment
         longestReconnectPause = options.longestPause
         supportsDiscovery = options.supportsDiscovery
+        problems = options.problems
         let trace = TransportTrace(tracer: context.tracer)
         let counters = TransportCounters()
         let answers = answers ?? EventLoopQueue(eventLoop: environment.eventLoop, owning: nil)

@@ -2,15 +2,18 @@ import RaftClient
 import RaftCore
 import RaftNetwork
 import RaftPlatform
+import RaftTransportUnix
 
-/// The warnings of a node that works now, but may not for long: of its certificates, syncs, descriptors and disk.
+/// The warnings of a node that works now, but may not for long: of its credentials, syncs, descriptors and disk.
 struct HostForecasts {
     private var syncs: SlowSyncs
     private let replacementShortfall: @Sendable (DiskSpace) -> UInt64
+    private let transportProblems: (@Sendable () -> [RaftProblem])?
 
     init(of raft: Raft<some StateMachine>) {
         syncs = SlowSyncs(electionTimeout: raft.options.electionTimeout.lowerBound)
         replacementShortfall = { raft.replacementShortfall(on: $0) }
+        transportProblems = (raft.host.transport as? ChannelTransport)?.problems
     }
 
     /// Returns the present warnings. It touches no file, because the disk may hang.
@@ -20,10 +23,11 @@ struct HostForecasts {
     {
         syncs.record(metrics.storageCommit, bytes: metrics.batchBytes.sum, at: now)
         let descriptors = Self.descriptorProblem(limit: sysconf(Int32(_SC_OPEN_MAX))) { fcntl($0, F_GETFD) >= 0 }
-        return [
+        let found = [
             certificates.compactMap(\.expiryProblem).first, syncs.problem, descriptors,
             disk.flatMap { Self.sizeProblem(shortfall: replacementShortfall($0)) },
-        ].compactMap { $0 }
+        ]
+        return found.compactMap { $0 } + (transportProblems?() ?? [])
     }
 
     /// Returns a problem if nine tenths of the file descriptors are open.

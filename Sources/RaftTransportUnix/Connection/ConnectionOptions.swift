@@ -25,6 +25,8 @@ package struct ConnectionOptions: Sendable {
     var frameTimeout = Duration.seconds(30)
     /// Whether discovery can find the nodes of this transport.
     var supportsDiscovery = true
+    /// Returns the problems of the provider, for the status.
+    var problems: @Sendable () -> [RaftProblem] = { [] }
 
     package init() {}
 }

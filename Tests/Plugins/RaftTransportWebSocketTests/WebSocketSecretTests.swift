@@ -1,7 +1,9 @@
 import RaftCore
+import RaftSupervisor
 import TestHelpers
 import Testing
 
+@testable import RaftService
 @testable import RaftTransportWebSocket
 
 @Suite("The secrets of the transport websocket (N3)", .timeLimit(.minutes(3)))
@@ -40,6 +42,22 @@ struct WebSocketSecretTests {
             try host.directory.write("short", to: "secrets")
             #expect(await host.logs("the old secrets stay in use"))
             #expect(try await host.request().status == 101)
+        }
+    }
+
+    @Test("A mistake in the file is a warning in the status, until the file is correct", .slow)
+    func status() async throws {
+        let host = try await TestHost()
+        try await host.withNode { raft in
+            let supervisor = SupervisorRunner(raft)
+            defer { supervisor.stop() }
+            let warns: @Sendable () -> Bool = {
+                supervisor.problems.contains { $0.severity == .warning && $0.message.contains("the old secrets stay") }
+            }
+            try host.directory.write("short", to: "secrets")
+            #expect(await eventually { warns() })
+            try host.directory.write(oldSecret, to: "secrets")
+            #expect(await eventually { !warns() })
         }
     }
 
