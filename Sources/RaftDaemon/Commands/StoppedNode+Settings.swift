@@ -24,6 +24,19 @@ extension StoppedNode {
             other.dataDirectory = directory
             return try (try? registry.storage(module))?.make(ModuleContext(configuration: other))
         }
+        checkWithTransport = { address in
+            // A module checks the addresses in its settings, so it gets this one as that of the only member.
+            var proposed = configuration
+            proposed.members = ["1=\(address)"].compactMap(ConfiguredMember.init)
+            let transport = try registry.transport(configuration.transportModule)
+            do {
+                try transport.check(ModuleContext(configuration: proposed))
+                _ = try transport.make(ModuleContext(configuration: proposed))
+            } catch let problem as SettingsProblem {
+                guard problem.key == "members" else { throw configuration.settings.error(problem) }
+                throw DaemonError(.usage, "--address: \(problem.message)")
+            }
+        }
     }
 }
 

@@ -46,7 +46,7 @@ package final class QuorumRecovery {
             throw DaemonError(
                 .usage, "name every survivor with --survivor, including this one, node \(node.id)")
         }
-        if let address { try Self.check(address) }
+        if let address { try node.check(address: address) }
         for survivor in survivors {
             guard survivor.id != node.id, let path = survivor.directory else { continue }
             try node.readAhead(survivor.id, in: path)
@@ -89,16 +89,6 @@ package final class QuorumRecovery {
     }
 
     package func close() { opened.close() }
-
-    /// Checks the new address of this node.
-    /// - Throws: `DaemonError` if `address` is not valid, or if other nodes cannot connect to it.
-    static func check(_ address: String) throws {
-        do {
-            _ = try MemberAddress.parse(address)
-        } catch {
-            throw DaemonError(.usage, "\(error)")
-        }
-    }
 
     /// Makes the directory the beginning of the new cluster.
     /// - Parameters:

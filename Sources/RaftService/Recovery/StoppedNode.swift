@@ -1,4 +1,5 @@
 package import RaftBackups
+import RaftClient
 package import RaftCore
 import RaftFiles
 package import RaftMembership
@@ -19,6 +20,8 @@ package struct StoppedNode {
     package var addressAdvice = "pass addresses to RaftRecovery"
     /// Returns the storage of another survivor from a daemon's modules; nil if the daemon has none with this name.
     package var storageOfSurvivor: ((_ module: String, NodeID, _ directory: String) throws -> StorageProvider?)?
+    /// Throws if the node's transport could never connect to an address; nil if the transport is unknown.
+    package var checkWithTransport: ((_ address: String) throws -> Void)?
     /// The data of other survivors that was read before the process changed its user.
     private var survivorReports: [NodeID: Result<InspectionReport, any Error>] = [:]
 
@@ -37,6 +40,13 @@ package struct StoppedNode {
             throw DaemonError(.usage, "storage \(storageName) has no data directory: choose another storage")
         }
         return directory
+    }
+
+    /// Checks a new address of this node.
+    /// - Throws: `DaemonError` if it is not valid, or if other nodes cannot connect to it.
+    func check(address: String) throws {
+        do { _ = try MemberAddress.parse(address) } catch { throw DaemonError(.usage, "\(error)") }
+        try checkWithTransport?(address)
     }
 
     /// Returns the user as whom a command must work on the data; nil for the one that it has.

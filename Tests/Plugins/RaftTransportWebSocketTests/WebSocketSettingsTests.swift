@@ -86,6 +86,29 @@ struct WebSocketSettingsTests {
         #expect(line.contains("transport.module: is websocket, which supports neither discovery nor the autopilot"))
     }
 
+    @Test(
+        "A recovery rejects an address to which the transport would never connect",
+        arguments: [("tcp:node-1:80", "is not that of a WebSocket"), ("ws://node-1:80", "needs a path")])
+    func recovery(address: String, expected: String) throws {
+        let directory = try TemporaryDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let registry = try ModuleRegistry(modules: RaftModule.raftd)
+        let yaml = """
+            node: { id: 1, data: \(directory.path)/data }
+            members: ['1=ws://127.0.0.1:7101/raft']
+            transport:
+              module: websocket
+              websocket: { secretsFile: \(try directory.write(oldSecret, to: "secrets")), allowInsecureTCP: true }
+            """
+        let settings = try NodeSettings(yaml: yaml, path: "node.yaml", settings: [], registry: registry)
+        let node = try StoppedNode(settings, registry)
+        try node.check(address: "ws://node-1:80/raft")
+        let error = #expect(throws: DaemonError.self) {
+            try QuorumRecovery(of: node, survivors: [.init(id: 1)], address: address)
+        }
+        #expect(error?.description.contains(expected) == true)
+    }
+
     @Test("Discovery rejects the transport in a module of the user too")
     func embeddedDiscovery() async throws {
         try await TestHost().withNode { raft in

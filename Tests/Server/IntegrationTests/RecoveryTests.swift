@@ -139,6 +139,7 @@ extension RealProcesses {
                 (["--survivor", "1"], "node 3"), (["--survivor", "3", "--survivor", "9"], "node 9 was not a member"),
                 (["--survivor", "3", "--survivor", "2=\(data)"], "is not the data directory of node 2"),
                 (["--survivor", "3", "--address", "nowhere"], "nowhere"),
+                (["--survivor", "3", "--address", "wss://node-3/raft"], "does not begin with unix: or tcp:"),
                 (["--survivor", "3", "--confirm", String(repeating: "0", count: 32)], "--confirm names 000"),
             ] {
                 let wrong = try await recover(cluster, node: 3, arguments)
