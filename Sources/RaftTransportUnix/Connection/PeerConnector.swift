@@ -61,20 +61,24 @@ final class PeerConnector {
                 guard let self, self.attempt?.number == attempt.number else { throw ChannelError.operationUnsupported }
                 return PeerConnection(.outgoing(id, attempt.address), attempt: attempt.number, peers: peers)
             },
-            failed: { [weak self] error in
-                let system = (error as? IOError).map { SystemError(code: $0.errnoCode) }
-                self?.failed(attempt, "\(error)" + (system?.advice.map { "; \($0)" } ?? ""))
-            })
+            failed: { [weak self] error in self?.failed(attempt, error) })
     }
 
-    private func failed(_ attempt: Attempt, _ reason: String) {
+    private func failed(_ attempt: Attempt, _ error: any Error) {
         guard self.attempt?.number == attempt.number else { return }
         self.attempt = nil
         // The present connection continues. At its end there will be another attempt.
         guard connection == nil else { return }
+        let system = (error as? IOError).map { SystemError(code: $0.errnoCode) }
+        let reason = "\(error)" + (system?.advice.map { "; \($0)" } ?? "")
         peers.trace.unreachable(id, at: attempt.address, reason: reason)
-        peers.unreachable(
-            id, "no node answers at \(attempt.address) (\(reason)): start node \(id) there, and retry")
+        if error is TransportError {
+            // The transport knows the cause, such as a rejected secret, and the node may well be running.
+            peers.unreachable(id, "\(attempt.address): \(reason)")
+        } else {
+            peers.unreachable(
+                id, "no node answers at \(attempt.address) (\(reason)): start node \(id) there, and retry")
+        }
         goOn(wasEstablished: false)
     }
 

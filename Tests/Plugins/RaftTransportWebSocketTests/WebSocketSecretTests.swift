@@ -1,4 +1,5 @@
 import RaftCore
+import RaftMembership
 import RaftSupervisor
 import TestHelpers
 import Testing
@@ -59,6 +60,23 @@ struct WebSocketSecretTests {
             try host.directory.write(oldSecret, to: "secrets")
             #expect(await eventually { !warns() })
         }
+    }
+
+    @Test("Adding a node with another secret fails with that cause, and no advice to start it", .slow)
+    func newcomer() async throws {
+        let (host, other) = (try await TestHost(), try await TestHost(secrets: [newSecret]))
+        let newcomer = try await other.start(2)
+        try await host.withNode { raft in
+            try await raft.bootstrap([1: host.address()])
+            try await raft.wait(for: .leader)
+            _ = try await raft.propose(1)
+            let error = await #expect(throws: RaftError.self) {
+                try await raft.change([.add(2, addresses: [other.address()])])
+            }
+            #expect(error?.message.contains("HTTP status 401") == true)
+            #expect(error?.message.contains("start node 2") == false)
+        }
+        await newcomer.shutdown()
     }
 
     @Test(
