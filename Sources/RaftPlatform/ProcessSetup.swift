@@ -6,6 +6,8 @@ package enum ProcessSetup {
         if CommandLine.arguments.isEmpty { terminate("cannot read the command line: mount /proc") }
         reserveStandardDescriptors()
         ignoreNarrowTerminal()
+        // At the file size limit, a write then fails with an error that names it, and counts as a full disk (rule D4).
+        signal(SIGXFSZ, SIG_IGN)
         // With `ulimit -s`, the stacks of all threads shrink, and an overflow has no message.
         Platform.raiseDefaultStackSize(to: 2 << 20)
         // Dispatch traps if it gets no descriptors for its timers and signals.

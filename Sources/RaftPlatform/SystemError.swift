@@ -24,6 +24,9 @@ package struct SystemError: FileError, CustomStringConvertible {
                 + "(LimitNOFILE= in the unit, or ulimit -n)"
         case ENFILE: "raise the host's limit of file descriptors (sysctl fs.file-max)"
         case ENOMEM: "raise the limit of memory (MemoryMax= in the unit, ulimit -d, or ulimit -v)"
+        case EFBIG where Platform.fileSizeLimit == .max: "choose a file system that allows larger files"
+        case EFBIG:
+            "raise the file size limit of \(Platform.fileSizeLimit) bytes (LimitFSIZE= in the unit, or ulimit -f)"
         default: nil
         }
     }

@@ -68,9 +68,11 @@ extension LMDBStorage {
                 return setLogState(after)
             } catch let error as LMDBError where error.result == .mapFull {
                 guard limit == nil else {
+                    let advice = SystemError(code: disk.withLock { $0.lastFailure }).advice.map { "; \($0)" } ?? ""
                     throw StorageError(
-                        .full, "\(environment.path) cannot grow, and has too few consecutive free pages for the entries"
-                    )
+                        .full,
+                        "\(environment.path) cannot grow, and has too few consecutive free pages for the entries"
+                            + advice)
                 }
                 let size = environment.mapSize
                 guard size < options.maximumMapSize else { throw mapIsFull(environment) }

@@ -79,9 +79,11 @@ extension LMDBStorage {
             // A compaction has just replaced the file, and allocated space to the new one.
             guard disk.descriptor == environment.descriptor else { return 0 }
             let size = min(target, limit)
-            return try disk.extend(to: size, step: min(reserve / 4, limit - size), fault: options.faults?(.allocate)) {
+            let step = min(reserve / 4, limit - size)
+            disk.lastFailure = try disk.extend(to: size, step: step, fault: options.faults?(.allocate)) {
                 try allowedGrowth(of: environment, used: used, need: need)
             }
+            return disk.lastFailure
         }
         var noMap: StorageError?
         if target > environment.mapSize, environment.mapSize < limit {

@@ -39,8 +39,6 @@ struct RunCommand: DaemonCommand {
     func run(in registry: ModuleRegistry) async throws {
         // A client that disconnects during an answer must not end the process.
         signal(SIGPIPE, SIG_IGN)
-        // A limit on the size of files is handled like a full disk (rule D4).
-        signal(SIGXFSZ, SIG_IGN)
         // These two are handled as soon as the node runs.
         signal(SIGHUP, SIG_IGN)
         signal(SIGUSR1, SIG_IGN)

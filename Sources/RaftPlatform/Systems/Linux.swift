@@ -188,6 +188,7 @@ package enum Platform: OperatingSystem {
 
     package static var dataLimit: UInt64 { limit(of: RLIMIT_DATA) }
     package static var addressSpaceLimit: UInt64 { limit(of: RLIMIT_AS) }
+    package static var fileSizeLimit: UInt64 { limit(of: RLIMIT_FSIZE) }
 
     private static func limit(of resource: __rlimit_resource) -> UInt64 {
         var limit = rlimit()

@@ -145,6 +145,12 @@ package enum Platform: OperatingSystem {
     package static var dataLimit: UInt64 { .max }
     package static var addressSpaceLimit: UInt64 { .max }
 
+    package static var fileSizeLimit: UInt64 {
+        var limit = rlimit()
+        // RLIM_INFINITY is a macro that Swift does not import.
+        return getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur < rlim_t(Int64.max) ? limit.rlim_cur : .max
+    }
+
     package static var descriptorLimit: UInt64? {
         var limit = rlimit()
         return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : nil

@@ -104,6 +104,8 @@ protocol OperatingSystem {
     static var dataLimit: UInt64 { get }
     /// The limit of `ulimit -v` in bytes; `UInt64.max` if none applies.
     static var addressSpaceLimit: UInt64 { get }
+    /// The limit of `ulimit -f` in bytes; `UInt64.max` if none applies.
+    static var fileSizeLimit: UInt64 { get }
     /// The limit of `ulimit -n`; nil if the system does not tell.
     static var descriptorLimit: UInt64? { get }
     /// Raises the limit of open files and connections to the greatest value that needs no special rights.

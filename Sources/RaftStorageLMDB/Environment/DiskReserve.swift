@@ -10,6 +10,8 @@ struct DiskReserve {
     let descriptor: Int32
     /// The number of bytes from the start of the file that are allocated, or `Int.max` if the file system cannot tell.
     private(set) var allocated: Int
+    /// The `errno` with which the file has last failed to grow for a commit; 0 if it has grown.
+    var lastFailure: Int32 = 0
 
     /// - Parameter usedBytes: The bytes that the environment uses. A copy may have holes within them and after them.
     ///   They are allocated now; if that fails, the space after them does not count as allocated.

@@ -111,6 +111,26 @@ extension RealProcesses {
             }
         }
 
+        // MARK: File size
+
+        @Test("At a limit on file size, a node exits at its start, and names the limit", .slow)
+        func startAtFileSizeLimit() async throws {
+            let cluster = try ProcessCluster.make(size: 1)
+            try cluster.start(1, through: ["prlimit", "--fsize=8192"])
+            #expect(try await cluster.process(1).waitForExit() != 0)
+            #expect(cluster.log(of: 1).contains("raise the file size limit of 8192 bytes (LimitFSIZE="))
+        }
+
+        @Test("At a limit on file size, raftctl backup names the limit", .slow)
+        func backupAtFileSizeLimit() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            _ = try await cluster.client().put("key", String(repeating: "x", count: 8192))
+            let backup = ["backup", cluster.path("backup"), "--endpoint", cluster.clientAddress(1)]
+            let ran = try await Ran.program("raftctl", backup, through: ["prlimit", "--fsize=4096"])
+            #expect(ran.code == 1)
+            #expect(ran.complains(of: "raise the file size limit of 4096 bytes (LimitFSIZE="), "\(ran.error)")
+        }
+
         // MARK: Sizes and times
 
         @Test(

@@ -3,6 +3,7 @@ import RaftCore
 import RaftCrashRecorder
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 import RaftTesting
 import RaftTracing
 import TestHelpers
@@ -92,7 +93,10 @@ struct FullDiskTests {
         defer { storage.close() }
         try storage.commit([StorageBatch(hardState: hardState(1))])
         fault.set(.allocate, EFBIG)
-        #expect(fill(storage, from: 1).refusal?.code == .full)
+        let refusal = fill(storage, from: 1).refusal
+        #expect(refusal?.code == .full)
+        let advice = try #require(SystemError(code: EFBIG).advice)
+        #expect(refusal?.message.hasSuffix(advice) == true)
     }
 
     @Test("A start needs no new file and no new space (D4)")

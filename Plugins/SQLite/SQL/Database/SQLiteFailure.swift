@@ -63,7 +63,8 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
         let cause = systemCode == 0 ? "" : " (\(File.describe(systemError: systemCode)))"
         let (kind, advice): (StorageError.Code, String) =
             switch code & 0xff {
-            case _ where isDiskFull: (.full, "; free disk space")
+            // At a limit on the size of files, free space does not help, and `cause` has the remedy.
+            case _ where isDiskFull: (.full, systemCode == EFBIG ? "" : "; free disk space")
             case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; stop other programs that use it")
             case SQLITE_CORRUPT where isOfCommand:
                 (.corrupt, "; keep it until raftctl status shows whether other members fail too")

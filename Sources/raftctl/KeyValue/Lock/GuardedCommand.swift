@@ -90,9 +90,10 @@ final class GuardedCommand: Sendable {
         var signals = sigset_t()
         sigfillset(&signals)
         posix_spawnattr_setsigmask(&attributes, &signals)
-        // This program ignores SIGPIPE, and the command would inherit that.
+        // This program ignores these signals, and the command would inherit that.
         sigemptyset(&signals)
         sigaddset(&signals, SIGPIPE)
+        sigaddset(&signals, SIGXFSZ)
         posix_spawnattr_setsigdefault(&attributes, &signals)
         posix_spawnattr_setflags(
             &attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP))

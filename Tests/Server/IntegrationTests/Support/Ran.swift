@@ -20,12 +20,13 @@ struct Ran {
 
     /// Runs a program of this package and collects its output.
     static func program(
-        _ name: String, _ arguments: [String], input: String = "", environment: [String: String] = [:]
+        _ name: String, _ arguments: [String], input: String = "", environment: [String: String] = [:],
+        through wrapper: [String] = []
     ) async throws -> Ran {
         let directory = try TemporaryDirectory()
         try input.write(toFile: directory.path + "/input", atomically: false, encoding: .utf8)
         let process = try ChildProcess(
-            [programPath(name)] + arguments, environment: environment, input: directory.path + "/input",
+            wrapper + [programPath(name)] + arguments, environment: environment, input: directory.path + "/input",
             output: directory.path + "/output", errors: directory.path + "/errors")
         defer { withExtendedLifetime(directory) { process.kill() } }
         return Ran(
