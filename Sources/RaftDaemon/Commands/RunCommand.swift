@@ -17,8 +17,8 @@ struct RunCommand: DaemonCommand {
         commandName: "run",
         abstract: "Runs the node until SIGTERM or SIGINT. SIGHUP reloads the settings.",
         discussion: "Exits 0 after a shutdown, 1 if the node cannot start, 64 if a setting is invalid, 65 if the "
-            + "data is missing, outdated or a copy and no other member can help, 70 if the node stopped after an error."
-    )
+            + "data is missing, outdated or a copy and no other member can help, 70 if the node stopped after an "
+            + "error, 71 if it is out of threads or file descriptors.")
 
     @OptionGroup var options: SettingsOptions
 

@@ -207,7 +207,7 @@ extension ProcessCluster {
         try "\(number)".write(toFile: path(name), atomically: true, encoding: .utf8)
     }
 
-    /// Starts node 1, and expects it to lead, or else to exit with an error that has this text. Then kills it.
+    /// Starts node 1, and expects it to lead, or else to exit with code 71 and this text. Then kills it.
     fileprivate func expectStartOrExit(naming text: String, through wrapper: [String] = []) async throws {
         let earlier = log(of: 1).count
         try start(1, through: wrapper)
@@ -217,7 +217,7 @@ extension ProcessCluster {
         }
         if let code = try process(1).exitCode {
             let output = log(of: 1).dropFirst(earlier)
-            #expect([1, 71].contains(code), "\(output)")
+            #expect(code == 71, "\(output)")
             #expect(output.contains(text))
         }
         kill(1)

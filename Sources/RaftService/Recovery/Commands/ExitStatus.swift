@@ -12,12 +12,15 @@ package enum ExitStatus {
     static let amnesiac = ExitCode(65)
     /// The node ran and stopped itself.
     package static let stoppedItself = ExitCode(70)
+    /// The system gives the process no more threads or file descriptors.
+    static let outOfResources = ExitCode(71)
 
     /// Reports the error that ended a command, unless it is an `ExitCode`, and returns its exit code.
     package static func reporting(_ error: any Error, by program: String) -> ExitCode {
         if let code = error as? ExitCode { return code }
         report(error, by: program)
         if error is any UsageError || (error as? DaemonError)?.kind == .usage { return usage }
+        if error is ResourceShortage { return outOfResources }
         return isAmnesia(error) ? amnesiac : failed
     }
 
