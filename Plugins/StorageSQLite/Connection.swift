@@ -3,6 +3,12 @@ import GRDBSQLite
 import RaftCore
 import RaftFiles
 
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
 /// The error for an allocation that SQLite was denied. Nothing is wrong with the files, and a retry may succeed.
 struct OutOfMemory: Error {}
 
@@ -31,6 +37,7 @@ final class Connection {
         }
         handle = opened
         self.path = path
+        if code & 0xff == SQLITE_CANTOPEN { try Self.checkLength(of: path) }
         try check(code)
         sqlite3_extended_result_codes(handle, 1)
 
@@ -60,6 +67,19 @@ final class Connection {
         sqlite3_close(handle)
         methods.deallocate()
         pages.deallocate()
+    }
+
+    /// Throws if the path is too long for SQLite, which only says that it cannot open the file.
+    private static func checkLength(of path: String) throws {
+        guard let system = sqlite3_vfs_find(nil), let resolved = realpath(path, nil) else { return }
+        defer { free(resolved) }
+        let length = strlen(resolved)
+        let limit = Int(system.pointee.mxPathname) - "-journal".utf8.count
+        guard length > limit else { return }
+        throw StorageError(
+            .misuse,
+            "\(String(cString: resolved)): the path is too long for SQLite: it has \(length) bytes, and the limit is "
+                + "\(limit); choose a directory with a shorter path")
     }
 
     // MARK: Statements

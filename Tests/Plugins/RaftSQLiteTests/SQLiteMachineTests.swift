@@ -90,6 +90,30 @@ func refusal(_ body: () throws -> some Any) throws -> String {
 
 @Suite("The state machine sql")
 struct SQLiteMachineTests {
+    @Test("A path that is too long for SQLite is rejected with the limit, and the longest one works")
+    func longPath() throws {
+        let directory = try TemporaryDirectory()
+        let short = SQLiteMachine(at: directory.path + "/db")
+        _ = try short.open()
+        defer { short.close() }
+        // The temporary directory may be behind a symbolic link.
+        let resolved = try short.database.inspect { String(cString: sqlite3_db_filename($0.handle, "main")) }
+        let folder = resolved + String(repeating: "a", count: 100) + "/" + String(repeating: "b", count: 200) + "/"
+        func machine(pathLength: Int) -> SQLiteMachine {
+            SQLiteMachine(at: folder + String(repeating: "c", count: pathLength - folder.utf8.count))
+        }
+        for length in [480, 505, 520] {
+            let error = #expect(throws: StorageError.self) { try machine(pathLength: length).open() }
+            #expect(error?.code == .misuse)
+            #expect(error?.message.contains("it has \(length) bytes, and the limit is 479") == true)
+        }
+        let longest = machine(pathLength: 479)
+        for each in [longest, longest.makeTemporary(), longest.makeTemporary().makeTemporary()] {
+            _ = try each.open()
+            each.close()
+        }
+    }
+
     @Test("A violated constraint does not make the writer read its schema again", arguments: ["ABORT", "ROLLBACK"])
     func refusalKeepsSchema(resolution: String) throws {
         let bench = try Bench("CREATE TABLE t (a UNIQUE); CREATE TABLE u (a UNIQUE)")

@@ -52,6 +52,17 @@ struct SQLiteStorageTests {
 
     // MARK: Lost commits
 
+    @Test("A path that is too long for SQLite is rejected with the limit")
+    func longPath() throws {
+        let directory = place.path + String(repeating: "/" + String(repeating: "a", count: 200), count: 3)
+        let error = #expect(throws: StorageError.self) {
+            let storage = try open(directory)
+            defer { storage.close() }
+            _ = try storage.recover()
+        }
+        #expect(error?.message.contains("the limit is 504; choose a directory with a shorter path") == true)
+    }
+
     @Test(
         "Commits that SQLite drops with its write-ahead log are reported, and the rest can be salvaged (D11, Q1)",
         arguments: ["removed", "header", "frame"])

@@ -49,7 +49,8 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
 
     /// Creates the database object, without touching any file.
     /// - Parameters:
-    ///   - path: The database file. Other files have names that begin with it.
+    ///   - path: The database file. Other files have names that begin with it. SQLite limits its absolute form,
+    ///     without symbolic links, to 479 bytes.
     ///   - logLimit: The size of the write-ahead log at which reads are interrupted, in bytes.
     ///   - connect: Opens a connection.
     public init(at path: String, logLimit: Int = 256 << 20, connect: @escaping Connect) {
@@ -76,6 +77,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
                 .misuse, "this program holds SQLite, but does not export its functions: build it with make static")
         }
         let files = try DatabaseFiles(locking: path)
+        try checkLength(of: files.path)
         self.files = files
         do {
             if isTemporary { try files.removeDatabase() }
@@ -85,6 +87,21 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
             close()
             throw error
         }
+    }
+
+    /// Throws if the path is too long for SQLite, which would only say that it cannot open the file.
+    ///
+    /// It includes the longer names that come later, so that no install, import or recovery fails because of them. In
+    /// a recovery, the temporary database may get one of its own, to try migrations.
+    private func checkLength(of path: String) throws {
+        guard let system = sqlite3_vfs_find(nil) else { return }
+        let longestSuffix = (isTemporary ? "" : "-temporary-temporary") + "-part-journal"
+        let limit = Int(system.pointee.mxPathname) - longestSuffix.utf8.count
+        guard path.utf8.count > limit else { return }
+        throw StorageError(
+            .misuse,
+            "\(path): the path is too long for SQLite: it has \(path.utf8.count) bytes, and the limit is \(limit); "
+                + "choose a directory with a shorter path")
     }
 
     /// Completes an install if there is one, and opens the writing connection.
