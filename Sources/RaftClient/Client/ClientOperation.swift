@@ -200,7 +200,12 @@ final class ClientOperation {
     }
 
     private func failed(_ error: RaftError, at route: ClientRoute, _ server: ServerHello) {
+        var error = error
         if error.outcome == .unknown, request.isChange { isUnknown = true }
+        if error.code == .unknown, !request.isChange {
+            // The node speaks of an entry that it has appended for the request, such as that of a comparison.
+            error.message = "the leader has lost its leadership, or cannot write its log: retry"
+        }
         if error.code != .connectionLost {
             noLeader = [.notLeader, .unconfirmed, .halted].contains(error.code) && error.leader == nil ? error : nil
             if route.isRelayed { relayError = error } else if error.leader == nil { relayError = nil }
@@ -300,7 +305,7 @@ final class ClientOperation {
         let after = "within \(Double(timeout.milliseconds) / 1000) seconds"
         // The node may hang, so the next call goes to another one.
         if case .sent(_, let route, _) = phase { router.avoid(route) }
-        if case .sent = phase, request.isChange {
+        if case .sent = phase, request.isChange || request.isSlow {
             return giveUp(.timedOut, "no answer \(after)")
         }
         let error = noLeader ?? relayError ?? lastError

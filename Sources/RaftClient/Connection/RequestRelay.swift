@@ -153,7 +153,8 @@ package final class RequestRelay {
         switch error.code {
         case .connectionLost where error.outcome == .unknown:
             error.message =
-                "the request was relayed to node \(leader.id), which has not answered: it may or may not be executed"
+                "the request was relayed to node \(leader.id), which has not answered"
+                + (request.isChange ? ": it may or may not be executed" : "")
         case .connectionLost, .unreachable:
             let message =
                 "the request cannot be relayed to node \(leader.id) (\(error.message)): retry, or ask another node"

@@ -7,7 +7,7 @@ package struct BeginBackup: OperatorCall {
     package typealias Reply = BackupOffer
     package static let name = "backup"
     /// A snapshot of a large state takes long, and another attempt would only take another one.
-    package static let policy = CallPolicy(role: .operate, target: .leader, isChange: true)
+    package static let policy = CallPolicy(role: .operate, target: .leader, isSlow: true)
 
     /// Whether any node may offer what it has applied. Otherwise the leader offers all that was acknowledged before.
     package var isStale: Bool

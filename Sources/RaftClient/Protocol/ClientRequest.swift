@@ -91,7 +91,7 @@ package struct ClientRequest: Hashable, Sendable {
     /// Whether the request is safe to retry.
     var isRepeatable: Bool {
         switch kind {
-        case .call(let call): !call.policy.isChange
+        case .call(let call): !call.policy.isChange && !call.policy.isSlow
         case .query, .translate, .logTime, .openStream, .entries: true
         // Only one connection has the stream, or the request.
         case .nextStreamPart, .streamProgress, .closeStream, .cancel: false
@@ -108,10 +108,19 @@ package struct ClientRequest: Hashable, Sendable {
         switch kind {
         case .call(let call): call.policy.isChange
         case .query, .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .entries: false
-        case .cancel: false
+        case .cancel, .backupChunk: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
-        case .propose, .proposeInSession, .proposeWithKey, .backupChunk, .gateway, .unsupported: true
+        case .propose, .proposeInSession, .proposeWithKey, .gateway, .unsupported: true
+        }
+    }
+
+    /// Whether a healthy node may need longer for the answer than the caller waits.
+    var isSlow: Bool {
+        switch kind {
+        case .call(let call): call.policy.isSlow
+        case .backupChunk: true
+        default: false
         }
     }
 

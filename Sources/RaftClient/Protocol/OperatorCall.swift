@@ -50,14 +50,19 @@ package struct CallPolicy: Hashable, Sendable {
     package var role: ClientRole
     package var target: Target
     /// Whether the call may take effect without an answer. A client then reports the outcome *unknown*, and does not
-    /// retry it. It retries all other calls.
+    /// retry it. It retries all other calls, unless they are slow.
     package var isChange: Bool
+    /// Whether the answer may take so long that silence does not mean a fault. A client then waits until its deadline.
+    package var isSlow: Bool
     package var cost: Cost
 
-    package init(role: ClientRole, target: Target = .anyNode, isChange: Bool = false, cost: Cost = .low) {
+    package init(
+        role: ClientRole, target: Target = .anyNode, isChange: Bool = false, isSlow: Bool = false, cost: Cost = .low
+    ) {
         self.role = role
         self.target = target
         self.isChange = isChange
+        self.isSlow = isSlow
         self.cost = cost
     }
 }

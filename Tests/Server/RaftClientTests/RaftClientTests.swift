@@ -264,6 +264,7 @@ struct RaftClientTests {
     @Test("A request for a snapshot is sent once, because each repetition would take another snapshot")
     func snapshotsAreAskedForOnce() {
         for compacts in [false, true] { #expect(!ClientRequest.call(TakeSnapshot(compacts: compacts)).isRepeatable) }
+        #expect(!ClientRequest.call(BeginBackup(isStale: false)).isRepeatable)
         #expect(ClientRequest.status.isRepeatable)
     }
 

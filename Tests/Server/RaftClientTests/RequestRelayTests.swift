@@ -96,6 +96,13 @@ struct RequestRelayTests {
         #expect(node.requests.count == 1)
     }
 
+    @Test("The error for a query whose leader is lost does not warn of a change (W11)")
+    func lostQuery() async throws {
+        let node = try await FakeNode.start { _, _ in .hangUp }
+        let response = try await relay(.query([1]), to: node.address)
+        #expect(error(in: response)?.message == "the request was relayed to node 2, which has not answered")
+    }
+
     @Test("After a pause, a request is not sent to a leader that has begun to hang, and is rejected (W1, W11)")
     func hangsAfterPause() async throws {
         let node = try await FakeNode.start { _, before in before == 0 ? .ok() : .silence }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import RaftClient
 import RaftCore
+import TestHelpers
 import Testing
 
 @testable import ClientTestHelpers
@@ -69,6 +70,39 @@ struct ExitStatusTests {
                 as? CompactLogCommand)
         let failure = await #expect(throws: Failure.self) { try await command.run() }
         #expect(failure?.status == .unknown)
+    }
+
+    @Test(
+        "A command that only reads is exit code 3 without an answer, and does not warn of a change", .slow,
+        arguments: [["backup"], ["backup", "--stale"], ["verify"], ["get", "key"]], [false, true])
+    func readWithoutAnswer(arguments: [String], losesLeadership: Bool) async throws {
+        let lost = RaftError(.unknown, "leadership was lost: it may or may not be applied")
+        let node = try await FakeNode.start { _, _ in
+            losesLeadership ? .answer(ClientResponse(.error(lost))) : .silence
+        }
+        let failure = try await failure(of: arguments, at: node)
+        #expect(failure.status == .unreachable)
+        #expect(!failure.message.contains("may or may not"))
+    }
+
+    @Test("A backup whose chunk gets no answer is exit code 3, and does not warn of a change", .slow)
+    func chunkWithoutAnswer() async throws {
+        let node = try await FakeNode.start { request, _ in
+            if case .call = request.kind { .answer(.reply(Samples.backup)) } else { .silence }
+        }
+        let failure = try await failure(of: ["backup"], at: node)
+        #expect(failure.status == .unreachable)
+        #expect(!failure.message.contains("may or may not"))
+    }
+
+    /// Runs a command with a short timeout, and returns its failure. A backup gets a file.
+    private func failure(of arguments: [String], at node: FakeNode) async throws -> Failure {
+        let directory = try TemporaryDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let file = arguments.first == "backup" ? [directory.path + "/backup"] : []
+        let options = ["--timeout", "300ms", "--endpoint", "\(node.address)"]
+        var command = try #require(try Raftctl.parseAsRoot(arguments + file + options) as? any AsyncParsableCommand)
+        return try await #require(throws: Failure.self) { try await command.run() }
     }
 
     @Test("A message is one line")
