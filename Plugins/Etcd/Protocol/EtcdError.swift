@@ -75,6 +75,8 @@ struct EtcdError: Error, Equatable {
         .permissionDenied, "the request has the header Origin: web pages may not use this gateway")
     /// The error that sends a client to another member. After `noLeader`, etcd's client may give up its leases.
     static let cannotServe = Self(.unavailable, "this member cannot serve now: ask another member")
+    /// The error that makes etcd's Go client log in again and resume its watches. After `invalidToken`, it gives up.
+    static let tokenOfWatchRevoked = Self(.unavailable, "the token of this watch stream is revoked: log in again")
     static let replyTooLarge = Self(.resourceExhausted, "the reply would be too large: read the keys with a limit")
 
     // Clients log in again after these two.

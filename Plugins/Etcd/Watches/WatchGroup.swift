@@ -145,7 +145,7 @@ final class WatchGroup {
         if call.hasCapacity { resume() }
     }
 
-    /// Cancels the watchers for which the caller has lost permission.
+    /// Cancels the watchers for which the caller has lost permission, or whose token is revoked (N3).
     func checkRights(in machine: KeyValueMachine) {
         for watcher in watchers.values { checkRight(of: watcher, in: machine) }
     }
@@ -155,7 +155,7 @@ final class WatchGroup {
     private func checkRight(of watcher: Watcher, in machine: KeyValueMachine) -> Bool {
         // The hub's copy can be older than the one that has admitted the watcher.
         guard machine.access.version > watcher.accessVersion else { return true }
-        do { try machine.require(.read(watcher.request.span), of: call.user ?? call.caller) } catch {
+        do { try machine.require(.read(watcher.request.span), of: call.caller) } catch {
             receiver?.handleRefusal(EtcdError(error), of: watcher, at: machine.revision)
             return false
         }

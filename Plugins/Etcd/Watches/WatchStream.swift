@@ -184,7 +184,10 @@ final class WatchStream: CallHandler, WatchReceiver {
 
     func handleRefusal(_ error: EtcdError, of watcher: Watcher, at revision: Revision) {
         call.recordIfDenied(error)
-        cancel(watcher.id, at: revision, reason: error.cancelReason)
+        guard error == .invalidToken else { return cancel(watcher.id, at: revision, reason: error.cancelReason) }
+        // All watches of the stream have this token, and a client that still has a valid password should resume them.
+        connectionWillClose()
+        call.fail(EtcdError.tokenOfWatchRevoked)
     }
 
     // MARK: Progress

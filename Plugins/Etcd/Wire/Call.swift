@@ -79,7 +79,7 @@ final class Call {
     let metered: GatewayMeter.Call
     var handler: (any CallHandler)?
     var caller: KeyValueCaller
-    /// The user of a stream by name, once it is known. Existing watches use it, so that they survive a new password.
+    /// The user of a stream by name, once it is known. The audit log needs it after the token is revoked.
     var user: KeyValueCaller?
     /// The right that the caller needs in each state that the call reads; nil if the call needs no user.
     var right: KeyValueRight?

@@ -150,6 +150,37 @@ struct EtcdUserTests {
         }
     }
 
+    @Test(
+        "Watches, an observer and a waiting lock fail when their token is revoked, and the watches can resume (N3)",
+        arguments: [AccessChange.setPassword(user: "both", passwordHash: [1]), .deleteUser("both")])
+    func revokedToken(by change: AccessChange) throws {
+        try EmbeddedGateway.run { gateway, client in
+            try gateway.addUsers()
+            let stream = try client.open("Watch/Watch", headers: ["token": "both"])
+            for key in ["a/7", "a/quiet"] { try stream.send(watch(key)) }
+            let start = try #require(try stream.replies().last).header.revision
+            let unaffected = try client.open("Watch/Watch", headers: ["token": "reader"])
+            try unaffected.send(watch("a/7"))
+            #expect(try unaffected.replies().map(\.canceled) == [false])
+            let name = PBCandidate.with { $0.name = data("a") }
+            let observer = try client.open("Election/Observe", name, headers: ["token": "both"])
+            let lock = try client.open("Lock/Lock", name, headers: ["token": "both"])
+            #expect(try observer.replies(as: PBEmpty.self).count == 1)
+
+            try gateway.apply([.access(change), put])
+            let last = try stream.replies()
+            // etcd's Go client resumes only watches that are not cancelled, and only after this code.
+            #expect(last.allSatisfy { $0.events.isEmpty && !$0.canceled })
+            #expect(stream.failure?.code == .unavailable)
+            // The quiet watch resumes after the lock's write, so that a compaction up to there does not cancel it.
+            #expect(last.contains { $0.watchID == 1 && $0.header.revision > start })
+            #expect(try observer.replies(as: PBEmpty.self).isEmpty)
+            #expect(observer.failure == .invalidToken)
+            #expect(lock.failure == .invalidToken)
+            #expect(try unaffected.replies().map(\.events.count) == [1])
+        }
+    }
+
     @Test("A snapshot that is being sent fails when its user loses the role root (N3)")
     func revokedSnapshot() throws {
         try EmbeddedGateway.run { gateway, client in
@@ -197,7 +228,7 @@ struct EtcdUserTests {
         }
     }
 
-    @Test("A read renews its token, and a stream outlasts its token, and only existing watches a new password")
+    @Test("A read renews its token, and a stream survives token expiry, but not a new password")
     func time() throws {
         try EmbeddedGateway.run { gateway, client in
             try gateway.addUsers()
@@ -212,14 +243,13 @@ struct EtcdUserTests {
                 gateway.cluster.advance(by: .seconds(2400))
             }
             #expect(try client.open("KV/Range", range, headers: ["token": "both"]).failure == .invalidToken)
+            // A change of another user makes the gateway check all watches again.
+            try gateway.apply([.access(.deleteUser("other")), .put(key: [UInt8]("a".utf8), value: [])])
+            #expect(try watches.replies().map(\.events.count) == [1, 1, 1])
             try gateway.apply([.access(.setPassword(user: "both", passwordHash: [1]))])
             try renewals.send(PBLease.with { $0.id = 7 })
-            try watches.send(watch("a"))
-            #expect(try watches.replies().map(\.canceled) == [true] && renewals.failure == .invalidToken)
-            try gateway.apply([.put(key: [UInt8]("a".utf8), value: [])])
-            #expect(try watches.replies().map(\.events.count) == [1, 1, 1])
-            try gateway.apply([.access(.deleteUser("both"))])
-            #expect(try watches.replies().map(\.canceled) == [true, true, true])
+            #expect(renewals.failure == .invalidToken)
+            #expect(watches.failure == .tokenOfWatchRevoked)
         }
     }
 
