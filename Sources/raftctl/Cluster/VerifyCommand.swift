@@ -45,11 +45,11 @@ struct VerifyCommand: AsyncParsableCommand {
         }
         let client = try global.client()
         if let keep { return try await keepState(of: NodeID(keep), with: client) }
+        if clear {
+            try await asking(isChange: true) { () async throws(RaftError) in try await client.clearDivergence() }
+        }
         let comparison = try await asking { () async throws(RaftError) in
-            if clear {
-                try await client.clearDivergence()
-            }
-            return try await client.verify(timeout: global.givenTimeout?.duration ?? .seconds(300))
+            try await client.verify(timeout: global.givenTimeout?.duration ?? .seconds(300))
         }
         await client.close()
         switch global.output {
@@ -60,7 +60,7 @@ struct VerifyCommand: AsyncParsableCommand {
     }
 
     private func keepState(of node: NodeID, with client: RaftClient) async throws {
-        try await asking { () async throws(RaftError) in try await client.keepState(of: node) }
+        try await asking(isChange: true) { () async throws(RaftError) in try await client.keepState(of: node) }
         await client.close()
         switch global.output {
         case .text:

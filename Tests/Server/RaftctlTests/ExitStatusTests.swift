@@ -95,6 +95,14 @@ struct ExitStatusTests {
         #expect(!failure.message.contains("may or may not"))
     }
 
+    @Test(
+        "verify is exit code 5 if its change gets no answer", .slow,
+        arguments: [["verify", "--clear"], ["verify", "--keep", "1"]])
+    func verifyWithoutAnswer(arguments: [String]) async throws {
+        let node = try await FakeNode.start { _, _ in .silence }
+        #expect(try await failure(of: arguments, at: node).status == .unknown)
+    }
+
     /// Runs a command with a short timeout, and returns its failure. A backup gets a file.
     private func failure(of arguments: [String], at node: FakeNode) async throws -> Failure {
         let directory = try TemporaryDirectory()
