@@ -34,6 +34,34 @@ struct VersionsTests {
         #expect(leader.engine.committed.membership == expected && leader.engine.configurations.all.count == 1)
     }
 
+    @Test("A leader does not raise the version before it has applied its own entry that begins a switch (C10, C17)")
+    func unappliedSwitch() throws {
+        var leader = try Self.leader(met: [2])
+        leader.updateCondition { $0.hasLibrary = true }
+        leader.step(.applied(through: leader.engine.commitIndex))
+        let begin = SessionRequest.library(.begin("New")).draft(payload: [], at: 0, leader.engine.options)
+        leader.step(.proposed([begin], origin: nil))
+        expectRaiseWaitsForApply(on: &leader)
+    }
+
+    @Test("A leader with a library does not raise the version before it has applied earlier terms (C10, C17)")
+    func unappliedEarlierTerm() throws {
+        var leader = try Self.leader(met: [2])
+        leader.updateCondition { $0.hasLibrary = true }
+        try #require(leader.engine.appliedIndex.next < leader.engine.termStart)
+        expectRaiseWaitsForApply(on: &leader)
+    }
+
+    private func expectRaiseWaitsForApply(on leader: inout TestEngine) {
+        leader.step(.reached(TestEngine.member(3), Self.second))
+        leader.settle([2, 3])
+        leader.beat([2, 3], times: 3)
+        #expect(leader.engine.membership.machineVersion == 1)
+        leader.step(.applied(through: leader.engine.commitIndex))
+        leader.beat([2, 3])
+        #expect(leader.engine.membership.machineVersion == 2)
+    }
+
     @Test("The same step raises the feature level, once every member supports it (C10, L13)")
     func features() throws {
         let both = Versions(machine: 2, features: 2)

@@ -19,6 +19,8 @@ package struct Leadership: Hashable, Sendable {
     package internal(set) var change: PendingChange?
     /// The entries that were appended and are not committed yet. Rule P8 limits their size.
     package internal(set) var uncommitted = Inflight()
+    /// The last entry of this term that changes the library (rule C17).
+    var lastLibraryChange = LogIndex.zero
     var reads = PendingReads()
     /// The commit index that idle peers learn at `Times.commitNotice`. Later ones get a notice of their own.
     var noticedCommit = LogIndex.zero

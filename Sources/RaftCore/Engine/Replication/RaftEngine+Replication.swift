@@ -48,6 +48,9 @@ extension RaftEngine {
         // No-ops, pulses and configurations come alone, and the limit does not apply to them (rule P8).
         if batch.kind(at: 0) == .command || batch.kind(at: 0) == .session {
             leadership.uncommitted.add(lastIndex: batch.lastIndex, bytes: batch.byteCount)
+            if condition.hasLibrary {
+                recordLibraryChanges(in: batch)
+            }
         } else {
             adoptConfigurations(in: batch)
         }

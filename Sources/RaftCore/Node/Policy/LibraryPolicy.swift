@@ -24,6 +24,7 @@ struct LibraryPolicy {
     func report(in condition: inout NodeCondition) {
         condition.request = nil
         condition.versionObstacle = nil
+        condition.hasLibrary = own != nil
         guard let own else { return }
         guard let use else {
             // A node that has lost its state does not know whether its log has a switch.

@@ -14,6 +14,8 @@ package struct NodeCondition: Hashable, Sendable {
     var request: MemberRequest?
     /// The reason why this node must not raise the versions in use; nil if it may (rule C10).
     var versionObstacle: String?
+    /// Whether the state machine names a library. `versionObstacle` then depends on the applied entries (rule C17).
+    var hasLibrary = false
     /// The `foundAt` of the verdict for which the wrong state was set aside, so that it may be replaced (rule H4).
     var stateSetAsideFor = LogIndex.zero
 }

@@ -114,7 +114,7 @@ extension RaftEngine {
     /// Raises the versions in use to the highest that every member knows. The configuration changes in nothing else.
     mutating func raiseVersions() {
         guard !options.holdsVersion, configurations.isSettled, leaderTransfer == nil, !hasDepartures else { return }
-        guard condition.versionObstacle == nil else { return }
+        guard versionObstacle == nil else { return }
         var next = membership
         next.versions = commonVersions
         if next.versions != membership.versions {
@@ -125,7 +125,7 @@ extension RaftEngine {
     /// Returns the reason why an operator cannot raise the versions by these changes now; nil if there is none.
     func obstacle(toRaisingVersionsBy changes: [MembershipChange]) -> String? {
         guard changes == [.raiseVersion] else { return "the version cannot be raised together with another change" }
-        if let obstacle = condition.versionObstacle { return obstacle }
+        if let versionObstacle { return versionObstacle }
         if hasDepartures { return "a removed member has not learned of its removal yet: retry" }
         let lacking = membership.members.indices.filter { slot in
             let id = membership.members[slot].member.id
@@ -135,6 +135,24 @@ extension RaftEngine {
         guard !lacking.isEmpty else { return nil }
         let nodes = lacking.map { "\(membership.members[$0].member.id)" }.joined(separator: ", ")
         return "the version cannot be raised until these nodes are upgraded and connected: \(nodes)"
+    }
+
+    /// The reason why the library keeps this leader from raising the versions now; nil if there is none (rule C17).
+    private var versionObstacle: String? {
+        if let obstacle = condition.versionObstacle { return obstacle }
+        // The condition shows a switch only once it is applied, and an entry of an earlier term may begin one too.
+        let isKnown = appliedIndex.next >= termStart && appliedIndex >= leadership.lastLibraryChange
+        return isKnown || !condition.hasLibrary ? nil : "the leader's log may have a switch of the library: retry"
+    }
+
+    /// Remembers the entries of this leader that it must apply before it raises the versions.
+    @inline(never)
+    mutating func recordLibraryChanges(in batch: EntryBatch) {
+        for position in 0..<batch.count where batch.kind(at: position) == .session {
+            if case .library = batch.controlCommand(at: position) {
+                leadership.lastLibraryChange = batch.firstIndex + position
+            }
+        }
     }
 
     /// The later version of the state machine that this leader could put in use; nil if there is none.
