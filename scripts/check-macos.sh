@@ -36,6 +36,7 @@ public func open(_ path: UnsafePointer<CChar>, _ flags: Int32, _ mode: mode_t = 
 public func fcntl(_ file: Int32, _ command: Int32, _ argument: Int32 = 0) -> Int32 { 0 }
 public func fcntl(_ file: Int32, _ command: Int32, _ argument: UnsafeMutableRawPointer) -> Int32 { 0 }
 public func ioctl(_ file: Int32, _ request: UInt, _ argument: UnsafeMutableRawPointer) -> Int32 { 0 }
+public var SIG_IGN: sig_t { unsafeBitCast(1, to: sig_t.self) }
 public var TIOCGWINSZ: UInt { 0x4008_7468 }
 public var S_IFMT: mode_t { 0o170000 }
 public var S_IFREG: mode_t { 0o100000 }
