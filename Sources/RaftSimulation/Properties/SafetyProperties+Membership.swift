@@ -83,6 +83,11 @@ extension SafetyProperties {
     func checkConfiguration(_ engine: RaftEngine, since seen: Observation, on node: SimulatedNode) {
         guard engine.effective.id != seen.configuration || engine.log.last != seen.last else { return }
         if engine.effective.id != seen.configuration { node.configuredAt = world.now }
+        // A founder that lost its first entry before any disk had it forms the cluster again, with the same log id
+        // but the members' present incarnations.
+        if lastCommitted == .zero, seen.last == .zero, nodes.allSatisfy({ $0.disk.image.last == .zero }) {
+            configurations.removeAll()
+        }
         if engine.effective.id != seen.configuration, engine.effective.id != .zero,
             let entry = engine.log.cachedEntries(from: engine.effective.id.index, maxCount: 1)
         {
