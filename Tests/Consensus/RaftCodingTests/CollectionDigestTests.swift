@@ -41,6 +41,8 @@ struct CollectionDigestTests {
 
     private let swapped: [UInt16] = [1, 0] + Array(2..<100)
 
+    // Before Swift 6.3, an exit test cannot capture values.
+    #if compiler(>=6.3)
     @Test("Equal collections have equal digests in separate processes (C16)", .slow, arguments: Kind.allCases)
     func separateProcesses(kind: Kind) async throws {
         let expected = try kind.digests()
@@ -49,6 +51,7 @@ struct CollectionDigestTests {
             #expect(digests == expected)
         }
     }
+    #endif
 
     @Test("The order of insertion changes the digest only of an ordered collection (C16)", arguments: Kind.allCases)
     func swappedElements(kind: Kind) throws {
