@@ -128,7 +128,8 @@ struct StreamTests {
             let lines = cursor.text.split(separator: "\n").map { Reply(status: 200, text: String($0)) }
             let empty = ["step_begin", "step_end"]
             let types: [String?] = lines.dropFirst().map { $0.value(at: "type") }
-            #expect(types == empty + empty + ["step_error"] + empty + ["step_begin", "row", "step_end"])
+            let expected: [[String]] = [empty, empty, ["step_error"], empty, ["step_begin", "row", "step_end"]]
+            #expect(types == expected.joined().map(Optional.some))
             #expect(lines.compactMap { $0.value(at: "step") } == [0, 1, 2, 5, 6])
             #expect(lines.first?.baton?.hasPrefix("state.") == true)
             #expect(await cluster.count() == "0")

@@ -18,9 +18,9 @@ extension RealProcesses {
                 #expect(readme.contains("\n\(line) "))
                 let words = line.split(separator: " ").map(String.init)
                 let output = "\(directory.path)/\(started.count)"
+                let arguments = try [programPath(words[0])] + Array(words.dropFirst())
                 let process = try ChildProcess(
-                    [programPath(words[0])] + words.dropFirst() + options, environment: environment, output: output,
-                    errors: output + ".errors")
+                    arguments + options, environment: environment, output: output, errors: output + ".errors")
                 started.append(process)
                 try await waitUntil("\(line) to print \(text)") { contents(of: output).contains(text) }
                 return process

@@ -31,7 +31,8 @@ extension RealProcesses {
         func copy() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             let store = try KeyValueStore(cluster.client().makeSession().machine(KeyValueMachine.self))
-            let keys = (0..<300).map { Array("a/".utf8) + [0, 0xff, UInt8($0 / 256), UInt8($0 % 256)] }
+            let prefix = Array("a/".utf8) + [0, 0xff]
+            let keys = (0..<300).map { (number: Int) in prefix + [UInt8(number / 256), UInt8(number % 256)] }
             for start in stride(from: 0, to: keys.count, by: 100) {
                 _ = try await store.transaction(then: keys[start..<start + 100].map { .put(key: $0, value: $0) })
             }

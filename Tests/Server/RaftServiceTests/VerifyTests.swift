@@ -14,10 +14,10 @@ import Testing
 
 /// A state machine with the usual mistake: it stores the time of its own host.
 private struct ClockReader: StateMachine, Codable {
-    private var times: [Duration] = []
+    private var times: [ContinuousClock.Instant] = []
 
     mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
-        times.append(ContinuousClock().systemEpoch.duration(to: .now))
+        times.append(.now)
         return command
     }
 }

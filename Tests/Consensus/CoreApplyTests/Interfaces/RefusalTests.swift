@@ -40,7 +40,8 @@ struct RefusalTests {
     func bytes() throws {
         let name = Array("RefusalTests.Seat".utf8)
         let value = try #require(CommandRefused(Seat.taken).value)
-        #expect(value == [17, 0] + name + [9, 11, 0, 0, 0, 5] + Array("taken".utf8) + [9, 0, 0, 0, 0])
+        let parts: [[UInt8]] = [[17, 0], name, [9, 11, 0, 0, 0, 5], Array("taken".utf8), [9, 0, 0, 0, 0]]
+        #expect(value == Array(parts.joined()))
     }
 
     @Test("A value that is too large is left out, and the reason says so")

@@ -26,7 +26,7 @@ struct KeyValueCodecTests {
         for message in messages {
             let bytes = try encode(message)
             #expect(try bytes.withUnsafeBytes(decode) == message)
-            for wrong in [bytes + [0], bytes.dropLast(), Array(bytes[..<random.index(below: bytes.count)])] {
+            for wrong in [bytes + [0], Array(bytes.dropLast()), Array(bytes[..<random.index(below: bytes.count)])] {
                 #expect(#expect(throws: KeyValueError.self) { try wrong.withUnsafeBytes(decode) }?.code == .malformed)
             }
             for _ in 1...(isProving ? 500 : 10) {

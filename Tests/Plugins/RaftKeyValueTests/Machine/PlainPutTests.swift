@@ -56,7 +56,7 @@ struct PlainPutTests {
         for place in put.indices {
             try compare(Array(put[..<place]), on: &store)
             for byte in [0, 1, 2, 8, 15, 255] as [UInt8] {
-                try compare(put[..<place] + [byte] + put[(place + 1)...], on: &store)
+                try compare(Array(put[..<place]) + [byte] + put[(place + 1)...], on: &store)
             }
         }
         try compare(put + [0], on: &store)

@@ -63,7 +63,7 @@ enum RegisterModel {
                 }
             }
             let optional = open.filter { list.call[$0] < position && placed[$0 >> 6] & (1 << UInt64($0 & 63)) == 0 }
-            return optional.reversed() + found.reversed()
+            return (found + optional).reversed()
         }
 
         frames.append(Frame(state: state, trailCount: 0, candidates: candidates()))
