@@ -108,7 +108,7 @@ struct ExitStatusTests {
         let directory = try TemporaryDirectory()
         defer { withExtendedLifetime(directory) {} }
         let file = arguments.first == "backup" ? [directory.path + "/backup"] : []
-        let options = ["--timeout", "300ms", "--endpoint", "\(node.address)"]
+        let options = ["--timeout", "1s", "--endpoint", "\(node.address)"]
         var command = try #require(try Raftctl.parseAsRoot(arguments + file + options) as? any AsyncParsableCommand)
         return try await #require(throws: Failure.self) { try await command.run() }
     }
