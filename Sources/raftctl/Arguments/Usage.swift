@@ -46,20 +46,20 @@ extension Raftctl {
             return "'\(command)' is a command of the daemon, on the host of a node: see raftd \(command) --help"
         }
         let advice = UsageAdvice(for: outline(Self.self), help: helpMessage(), forms: forms)
-        let message = message(for: error)
-        return EscapedText.line(advice.line(for: addressMistake(in: message) ?? message, arguments: arguments))
+        let mistake = addressMistake(in: arguments) ?? message(for: error)
+        return EscapedText.line(advice.line(for: mistake, arguments: arguments))
     }
 
-    /// Returns what is wrong with the address, if the parser's message rejects an `ID=ADDRESS`.
+    /// Returns what is wrong with the first invalid address of an `ID=ADDRESS`; nil if there is none.
     ///
-    /// That message has no reason, and quotes the value, which may contain a password.
-    private static func addressMistake(in message: String) -> String? {
-        guard message.contains("<id=address>'") || message.contains("<id[=address]>'"),
-            let start = message.firstRange(of: "The value '"), let end = message.ranges(of: "' is invalid for '").last
-        else { return nil }
-        let rest = message[start.upperBound..<end.lowerBound].drop(while: \.isNumber)
-        guard rest.hasPrefix("=") else { return nil }
-        do { _ = try MemberAddress.parse(String(rest.dropFirst())) } catch { return error.message }
+    /// The parser's own message has no reason, and quotes the value, which may contain a password.
+    private static func addressMistake(in arguments: [String]) -> String? {
+        guard arguments.contains("member") || arguments.contains("bootstrap") else { return nil }
+        for argument in arguments {
+            let value = argument.trimmingPrefix("--member=")
+            guard let sign = value.firstIndex(of: "="), UInt64(value[..<sign]) != nil else { continue }
+            do { _ = try MemberAddress.parse(String(value[sign...].dropFirst())) } catch { return error.message }
+        }
         return nil
     }
 }
