@@ -62,9 +62,7 @@ struct BootstrapCommand: AsyncParsableCommand {
         var global = self.global
         var report = StatusReport(rows: [])
         if !global.noFollow {
-            // An endpoint that hangs must leave time for the bootstrap itself.
-            report = try await Survey(global).persistentReport(
-                on: endpoints, timeout: (deadline - .now) / 2, findsLeader: false)
+            report = try await survey(endpoints, until: deadline)
             global.stay(with: report.clusterName)
         }
         global.givenTimeout = TimeArgument(max(deadline - .now, .milliseconds(1)))
@@ -79,6 +77,24 @@ struct BootstrapCommand: AsyncParsableCommand {
             "all listed members must run; the node goes on waiting for them, and its log names those that are "
             + "missing. With discovery, retry with a longer --timeout"
         return (try global.client(for: [row.address]), advice, isComplete)
+    }
+
+    /// Asks the endpoints for their status, and repeats that while the named member with the lowest id may still be
+    /// starting. Another founder would accept the bootstrap, but only wait for that member to form the cluster (M9).
+    private func survey(
+        _ endpoints: [RaftAddress], until deadline: ContinuousClock.Instant
+    ) async throws(Failure) -> StatusReport {
+        let survey = try Survey(global)
+        while true {
+            // An endpoint that hangs must leave time for the bootstrap itself.
+            let timeout = (deadline - .now) / 2
+            let report = await survey.persistentReport(on: endpoints, timeout: timeout, findsLeader: false)
+            guard let lowest = member.map(\.id).min() else { return report }
+            let isPartial = !report.answers.isEmpty && report.answers.count < report.rows.count
+            let needsInitiator = report.answers.allSatisfy { $0.node != lowest && $0.cluster == nil }
+            guard isPartial, needsInitiator, .now + .seconds(1) < deadline else { return report }
+            guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { return report }
+        }
     }
 
     private func bootstrap(through client: RaftClient) async throws(Failure) {
