@@ -89,11 +89,16 @@ struct BootstrapCommand: AsyncParsableCommand {
             // An endpoint that hangs must leave time for the bootstrap itself.
             let timeout = (deadline - .now) / 2
             let report = await survey.persistentReport(on: endpoints, timeout: timeout, findsLeader: false)
-            guard let lowest = member.map(\.id).min() else { return report }
-            let isPartial = !report.answers.isEmpty && report.answers.count < report.rows.count
-            let needsInitiator = report.answers.allSatisfy { $0.node != lowest && $0.cluster == nil }
-            guard isPartial, needsInitiator, .now + .seconds(1) < deadline else { return report }
-            guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { return report }
+            let silent = report.rows.filter(\.isSilent).compactMap(\.failure)
+            guard let lowest = member.map(\.id).min(), !silent.isEmpty,
+                report.answers.allSatisfy({ $0.node != lowest && $0.cluster == nil })
+            else { return report }
+            guard .now + .seconds(1) < deadline, (try? await Task.sleep(for: .milliseconds(100))) != nil else {
+                throw Failure(
+                    .unreachable,
+                    "node \(lowest) forms the cluster, but was not found in time: \(silent.joined(separator: "; ")): "
+                        + "start it, or set its client address with --endpoint")
+            }
         }
     }
 

@@ -11,6 +11,12 @@ struct StatusReport {
         /// The node's view of the whole cluster, if it was asked for that.
         var view: ClusterView?
 
+        /// Whether the node could not be reached or has not answered, as while it starts.
+        var isSilent: Bool {
+            guard case .failure(let error) = result else { return false }
+            return error.isUnanswered || error.code == .unreachable
+        }
+
         /// The reason why the node gave no status; nil if it did.
         var failure: String? {
             guard case .failure(let error) = result else { return nil }

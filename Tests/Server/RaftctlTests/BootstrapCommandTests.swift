@@ -18,9 +18,9 @@ struct BootstrapCommandTests {
         }
     }
 
-    private func bootstrap(at addresses: [RaftAddress]) async throws {
+    private func bootstrap(at addresses: [RaftAddress], timeout: String = "1h") async throws {
         let members = ["--member", "1=unix:/1", "--member", "2=unix:/2"]
-        let options = addresses.flatMap { ["--endpoint", "\($0)"] } + ["--timeout", "1h"]
+        let options = addresses.flatMap { ["--endpoint", "\($0)"] } + ["--timeout", timeout]
         let command = try Raftctl.parseAsRoot(["bootstrap"] + members + options)
         try await #require(command as? BootstrapCommand).run()
     }
@@ -39,6 +39,19 @@ struct BootstrapCommandTests {
         let first = try await start(1, at: addresses[0])
         try await command.value
         #expect(countBootstraps(at: first) == 1)
+        #expect(countBootstraps(at: second) == 0)
+    }
+
+    @Test("It names the silent endpoint if that member never starts, and changes nothing")
+    func missingInitiator() async throws {
+        let first = try FakeNode.freeAddress()
+        let second = try await start(2, at: try FakeNode.freeAddress())
+        let failure = try await #require(throws: Failure.self) {
+            try await bootstrap(at: [first, second.address], timeout: "1s")
+        }
+        #expect(failure.status == .unreachable)
+        #expect(failure.message.hasPrefix("node 1 forms the cluster"))
+        #expect(failure.message.contains("\(first)"))
         #expect(countBootstraps(at: second) == 0)
     }
 
