@@ -92,7 +92,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: raftd
-          image: registry.example/raftd:0.1.0
+          image: registry.example/raftd:0.2.0
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -174,7 +174,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: archiver
-          image: registry.example/raftd:0.1.0
+          image: registry.example/raftd:0.2.0
           command: [raftctl, archive, /data/archive, --full-every, 1d, --keep, "7"]
           env:
             # Not raft-clients, because a node that is not ready may still have entries to give.

@@ -36,7 +36,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: restore
-          image: registry.example/raftd:0.1.0
+          image: registry.example/raftd:0.2.0
           # Add --before or --until for an earlier state.
           command: [raftd, restore, --config, /etc/raftd/node.yaml, /archiver/archive]
           env:
