@@ -115,6 +115,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case deliverBeforeHandshake, acceptOtherName, acceptOtherCluster, believeSender, deliverToFormerIncarnation
     case carryAllWithoutCluster, ignoreRejections, skipFrameChecksum, unboundedFrames, admitAnyUser
     case unboundedQueue, keepForOfflinePeers, redialWithoutPause
+    // Access, and stale results in a server.
+    case openLoopbackGateway, keepRemovedSecret, followWhileStale, forgetArchiver
 
     /// Whether this build was made from the copy of the sources that has the switches.
     package static let hasSwitches = false

@@ -2,8 +2,8 @@
 package import RaftCore
 
 extension MutationCatalogue {
-    /// Rules of storage and transport. The simulator has its own storage and transport, so it cannot detect them.
-    /// Each value names the conformance property or the test that does. All are in the `SwitchTests` of the module.
+    /// Rules of storage, transport and servers. The simulator runs none of this code, so it cannot detect them.
+    /// Each value names the conformance property or the test that does.
     package static let modules: [Mutation: String] = [
         .commitWithoutSync: "storage conformance, power-lost-at-any-call",
         .commitWithoutMetaSync: "storage conformance, power-lost-at-any-call",
@@ -42,6 +42,10 @@ extension MutationCatalogue {
         .unboundedQueue: "RaftTransportUnixTests.SwitchTests",
         .redialWithoutPause: "RaftTransportUnixTests.SwitchTests",
         .recoverInTwoCommits: "RaftStorageLMDBTests.ClusterRecoveryTests",
+        .openLoopbackGateway: "RaftDaemonTests.GatewaySettingsTests",
+        .keepRemovedSecret: "RaftTransportWebSocketTests.SecretsFileTests",
+        .followWhileStale: "RaftServiceTests.FollowTests",
+        .forgetArchiver: "RaftServiceTests.ArchiverFileTests",
     ]
 }
 #endif
