@@ -196,6 +196,7 @@ let development: [Target] = [
     .target(name: "CParallelism", path: "Tests/Support/CParallelism"),
     .executableTarget(name: "TraceProbe", dependencies: ["RaftTracing"], path: "Tests/Support/TraceProbe"),
     example("FragileDaemon", ["RaftDaemon", logging, metrics, tracing], in: "Tests/Support/FragileDaemon"),
+    example("KeptDaemon", ["RaftDaemon", "RaftGRDB", "RaftService"], in: "Tests/Support/KeptDaemon"),
     example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/Support/MigratingService"),
     example(
         "HTTPService",
