@@ -2,7 +2,8 @@
 public struct TraceEvent: Sendable {
     public var level: TraceLevel
     public var kind: EventKind
-    /// A human-readable sentence. It can contain text from peers and users, so a sink must escape it.
+    /// A human-readable sentence. It can contain text from peers and users, as the fields can, so a sink must escape
+    /// both, for example with ``EscapedText/line(_:)``.
     public var message: String
     /// The fields: first those of the tracer, then those of the event. Each key occurs once.
     public var fields: [TraceField]

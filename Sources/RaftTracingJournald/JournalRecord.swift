@@ -1,6 +1,9 @@
 internal import RaftTracing
 
 /// An event in the format of journald: items of the form `NAME=value` in one buffer.
+///
+/// The journal stores any bytes. But `journalctl` shows a line break as a further line, and hides a message with other
+/// control characters as “blob data”. So values are escaped, and a peer can neither forge nor hide a record.
 struct JournalRecord: Sendable {
     private(set) var bytes: [UInt8] = []
     /// The end of each item in ``bytes``.
@@ -25,7 +28,7 @@ struct JournalRecord: Sendable {
     private mutating func append(_ name: String, _ value: String) {
         bytes.append(contentsOf: name.utf8)
         bytes.append(UInt8(ascii: "="))
-        bytes.append(contentsOf: value.utf8)
+        EscapedText.append(value, .text, to: &bytes)
         ends.append(bytes.count)
     }
 

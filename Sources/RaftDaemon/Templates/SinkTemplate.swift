@@ -23,8 +23,8 @@ extension PackageTemplate {
 
                     /// Writes an event. This may block: a daemon calls it from a queue of its own.
                     public func record(_ event: TraceEvent) {
-                        // A message may contain untrusted text. Keep it on one line.
-                        let message = event.message.split(whereSeparator: \\.isNewline).joined(separator: " ")
+                        // A message may contain a peer's text, which must neither forge a line nor control a terminal.
+                        let message = EscapedText.line(event.message)
                         try? file.write(contentsOf: Data("\\(event.level) \\(event.kind.name) \\(message)\\n".utf8))
                     }
 
@@ -49,7 +49,7 @@ extension PackageTemplate {
                         sink.flush()
                     }
                     let text = try String(contentsOf: file, encoding: .utf8)
-                    #expect(text == "info test.happened first\\ninfo test.happened second line\\n")
+                    #expect(text == "info test.happened first\\ninfo test.happened second\\\\nline\\n")
                 }
 
                 """,

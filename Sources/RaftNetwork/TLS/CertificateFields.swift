@@ -255,11 +255,11 @@ struct CertificateFields: Equatable, Sendable {
 
     // MARK: Texts
 
-    /// Returns the common name in the name of a subject or an issuer, in quotes, and safe for one line of a log.
+    /// Returns the common name in the name of a subject or an issuer, in quotes.
     static func quoted(_ name: ArraySlice<UInt8>?) -> String {
         let attributes = attributes(of: name)
         let text = (commonName(among: attributes) ?? attributes.last?.last)?.bytes ?? []
-        return "“\(EscapedText.line(String(decoding: text.prefix(64), as: UTF8.self)))”"
+        return "“\(String(decoding: text.prefix(64), as: UTF8.self))”"
     }
 
     /// Returns the type and the value of each part of a name.
@@ -289,7 +289,7 @@ extension CertificateFields: CustomStringConvertible {
         guard Self.attributes(of: subject).isEmpty, let host = hostNames.first else {
             return "the certificate \(Self.quoted(subject))"
         }
-        return "the certificate “\(EscapedText.line(String(decoding: host.utf8.prefix(253), as: UTF8.self)))”"
+        return "the certificate “\(String(decoding: host.utf8.prefix(253), as: UTF8.self))”"
     }
 }
 

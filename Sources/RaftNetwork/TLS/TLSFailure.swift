@@ -1,6 +1,5 @@
 #if TLS
 import RaftCore
-import RaftTracing
 
 /// An error of BoringSSL, in words.
 struct TLSFailure {
@@ -26,7 +25,7 @@ struct TLSFailure {
         if isCode("NO_COMMON_SIGNATURE_ALGORITHMS") {
             return "has a key that is too short for TLS 1.3: issue it for an RSA key of 2048 bits or more"
         }
-        return "fails a test TLS handshake (\(code ?? EscapedText.line(codes))): issue it again"
+        return "fails a test TLS handshake (\(code ?? codes)): issue it again"
     }
 
     /// Returns the reason as the end of a sentence about the other process, such as “has no certificate”.
@@ -65,7 +64,7 @@ struct TLSFailure {
         }
         return isCode("_ALERT_")
             ? "closed the TLS connection with \(code ?? "an alert"): its log may say why"
-            : "violates the TLS protocol: \(code ?? EscapedText.line(codes))"
+            : "violates the TLS protocol: \(code ?? codes)"
     }
 }
 #endif

@@ -4,6 +4,7 @@ import NIOSSL
 import NIOTLS
 import RaftCore
 import RaftPlatform
+import RaftTracing
 
 /// The handler behind that of swift-nio-ssl. Checks who the other end is, says in one line why TLS fails, and closes
 /// connections whose certificates have expired, or were revoked or replaced.
@@ -233,7 +234,8 @@ final class TLSGate: ChannelInboundHandler {
         if let listener {
             listener.rejected("\(other) \(reason)", other)
         } else {
-            context.fireErrorCaught(TransportError("\(other) \(reason)"))
+            // The reason may quote a stranger's certificate, and a client's program gets this error without any sink.
+            context.fireErrorCaught(TransportError("\(other) \(EscapedText.line(reason))"))
         }
         // Without the farewell of TLS, for which the other end could let this one wait.
         try? context.pipeline.syncOperations.context(handler: tls).close(promise: nil)

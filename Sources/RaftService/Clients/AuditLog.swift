@@ -6,8 +6,8 @@ import Synchronization
 
 /// Logs the failed logins, denied calls and operator's actions of one client, with its identity and address.
 ///
-/// The member to which the client is connected logs them, also if it relays the call. All texts are escaped and
-/// truncated, but never pass a password, a token or a stored value. Any thread may use it.
+/// The member to which the client is connected logs them, also if it relays the call. All texts are truncated, and
+/// the sinks escape them, but never pass a password, a token or a stored value. Any thread may use it.
 public final class AuditLog: Sendable {
     /// The state that the clients of one listener share.
     private final class Shared: Sendable {
@@ -118,18 +118,23 @@ public final class AuditLog: Sendable {
             ("reason", record.reason), ("operation", record.operation),
         ]
         let fields = texts.compactMap { key, text in
-            text.map { TraceField("raft.\(key)", .string(Self.escaped($0, atMost: key == "operation" ? 2048 : 256))) }
+            text.map { TraceField("raft.\(key)", .string(Self.truncated($0, to: key == "operation" ? 2048 : 256))) }
         }
         let client = "\(address) (\(caller))" + (record.user.map { " as \($0)" } ?? "")
         let parts = [title, client, record.operation, record.reason].compactMap { $0 }.joined(separator: ": ")
         // In a line of text, the fields follow the message as key=value.
-        let message = Self.escaped(parts, atMost: 512).unicodeScalars.map { $0 == "=" ? "\\u{3d}" : String($0) }
+        let message = Self.truncated(parts, to: 512).unicodeScalars.map { $0 == "=" ? "%3D" : String($0) }
         shared.tracer.event(kind, message.joined(), fields: (unlogged > 0 ? [.count(unlogged)] : []) + fields)
     }
 
-    /// Returns a text as one line without control characters, which journald would pass on.
-    private static func escaped(_ text: String, atMost bytes: Int) -> String {
-        let line = EscapedText.line(String(decoding: text.utf8.prefix(bytes + 1), as: UTF8.self))
-        return line.utf8.count > bytes ? String(decoding: line.utf8.prefix(bytes), as: UTF8.self) + "…" : line
+    /// Returns the start of a text that fits into `bytes`. A character counts as its escape sequence, because a sink
+    /// cuts a long line, and with it the client's identity.
+    private static func truncated(_ text: String, to bytes: Int) -> String {
+        var left = bytes
+        let start = text.unicodeScalars.prefix { scalar in
+            left -= EscapedText.line(String(scalar)).utf8.count
+            return left >= 0
+        }
+        return left >= 0 ? text : String(start) + "…"
     }
 }

@@ -1,12 +1,14 @@
 /// Functions that escape text from peers and users, so that a line stays one line without control characters.
-package enum EscapedText {
+///
+/// Events carry their text unchanged, and each ``TraceSink`` escapes it once, for its own format.
+public enum EscapedText {
     /// The place of the text: without quotes, between quotes, or in a JSON string.
     package enum Place {
         case text, quoted, json
     }
 
-    /// Returns the escaped text, for use without quotes.
-    package static func line(_ text: String) -> String {
+    /// Returns the text with escape sequences in place of backslashes, line breaks and other control characters.
+    public static func line(_ text: String) -> String {
         var bytes: [UInt8] = []
         append(text, .text, to: &bytes)
         return String(decoding: bytes, as: UTF8.self)

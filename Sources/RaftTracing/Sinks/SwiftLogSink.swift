@@ -4,6 +4,8 @@ public import Logging
 ///
 /// Levels have the same names in swift-log. An event must pass the tracer's level and the logger's level. Fields become
 /// metadata with their full keys, and the kind of the event is `raft.event`. Use a log handler that does not block.
+///
+/// Control characters are escaped, because most handlers write text as it is, and a peer could then forge a line.
 public struct SwiftLogSink: TraceSink {
     private let logger: Logger
 
@@ -13,7 +15,7 @@ public struct SwiftLogSink: TraceSink {
 
     public func record(_ event: TraceEvent) {
         logger.log(
-            level: Logger.Level(event.level), "\(event.message)", metadata: Self.metadata(of: event),
+            level: Logger.Level(event.level), "\(EscapedText.line(event.message))", metadata: Self.metadata(of: event),
             source: Self.source(of: event),
             file: event.file, function: event.function, line: event.line)
     }
@@ -22,7 +24,9 @@ public struct SwiftLogSink: TraceSink {
 
     private static func metadata(of event: TraceEvent) -> Logger.Metadata {
         var metadata: Logger.Metadata = ["raft.event": .string(event.kind.name)]
-        for field in event.fields { metadata[field.key] = .string(field.value.description) }
+        for field in event.fields {
+            metadata[EscapedText.line(field.key)] = .string(EscapedText.line(field.value.description))
+        }
         return metadata
     }
 
