@@ -9,9 +9,10 @@ clients: { listen: ["unix:/run/raftd/1.client.sock"] }
 # When all these members run, form the cluster once: `raftctl --endpoint unix:/run/raftd/1.client.sock bootstrap`.
 members: ["1=unix:/run/raftd/1.sock", "2=unix:/run/raftd/2.sock", "3=unix:/run/raftd/3.sock"]
 # To serve etcd's API too, for etcdctl, curl and other clients of etcd, remove the # below. Each node needs its own port.
-# gateways: { etcd: { listen: ["tcp:127.0.0.1:23791"] } }
-# For SQL from libSQL's drivers, use these two lines instead.
+# Without certificates for etcd, every user of this host can then read and change everything.
+# gateways: { etcd: { listen: ["tcp:127.0.0.1:23791"], allowInsecureTCP: true } }
+# For SQL from libSQL's drivers, use these two lines instead. Only clients with a token in that file get in.
 # machine: { module: sql }
-# gateways: { hrana: { listen: ["tcp:127.0.0.1:8081"] } }
+# gateways: { hrana: { listen: ["tcp:127.0.0.1:8081"], tokens: tokens, defaultRole: none } }
 raft: { heartbeat: 50ms, election: 150ms..300ms }
 tracing: { sink: auto, level: info }

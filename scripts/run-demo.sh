@@ -4,6 +4,7 @@
 # KEEP=1 leaves the cluster running, with the page for operators on free ports of loopback.
 # ETCD=1 also shows etcd's API, on the ports 23791 to 23793 of loopback.
 # SQL=1 runs the state machine sql instead of the key-value store, with the gateway hrana on the three ports after PORT (8080).
+# Both gateways are open to all users of the host.
 # BINARIES is the directory of raftd and raftctl.
 #
 # It also runs on macOS, which has bash 3.2 and the tools of BSD.
@@ -164,8 +165,8 @@ machine: { module: $module }
 raft: { bootstrapDelay: 0s }
 tracing: { sink: stderr, level: info }
 YAML
-    if uses_etcd; then echo "gateways: { etcd: { listen: [\"tcp:127.0.0.1:2379$id\"] } }" >>"$directory/$id.yaml"; fi
-    if uses_sql; then echo "gateways: { hrana: { listen: [\"tcp:$(sql_address "$id")\"] } }" >>"$directory/$id.yaml"; fi
+    if uses_etcd; then echo "gateways: { etcd: { listen: [\"tcp:127.0.0.1:2379$id\"], allowInsecureTCP: true } }" >>"$directory/$id.yaml"; fi
+    if uses_sql; then echo "gateways: { hrana: { listen: [\"tcp:$(sql_address "$id")\"], allowInsecureTCP: true } }" >>"$directory/$id.yaml"; fi
     if [ "${KEEP:-0}" = 1 ]; then
         while (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; do port=$((port + 1)); done
         page[$id]=127.0.0.1:$((port++))

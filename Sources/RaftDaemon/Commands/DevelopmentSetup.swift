@@ -65,21 +65,22 @@ final class DevelopmentSetup {
                 yaml: nil, path: "", settings: settings, environment: environment, development: preset,
                 registry: registry)
         }
-        // A gateway that the user has set up must run. The others run if they can.
+        // Every user of the host can connect to a port, so only a gateway that this user has set up runs (rule N3).
         let required = try SettingsSource(settings: settings, registry.table).sections
             .union(SettingsSource(environment: environment, registry.table).sections)
         let listeners = zip(gateways, ports.dropFirst()).map {
             (module: $0.module, setting: "\($0.module.section).listen=tcp:127.0.0.1:\($1)")
         }
         preset += listeners.filter { required.contains($0.module.section) }.map(\.setting)
-        var configuration = try load(preset)
+        let configuration = try load(preset)
         var omitted: [(String, String)] = []
         for (module, setting) in listeners where !required.contains(module.section) {
             guard try registry.machine(configuration.machineModule).suits(registry.gateway(module.name))
             else { continue }
+            let request = "\(module.section).allowInsecureTCP=true"
             do {
-                configuration = try load(preset + [setting])
-                preset.append(setting)
+                _ = try load(preset + [setting, request])
+                omitted.append((module.name, "off; --set \(request) opens it to all users of this host"))
             } catch {
                 omitted.append((module.name, "off: \(error.key ?? "it") \(error.message)"))
             }
@@ -109,7 +110,7 @@ final class DevelopmentSetup {
         return free
     }
 
-    /// - Parameter omitted: The name of each gateway that cannot run, and the reason.
+    /// - Parameter omitted: The name of each gateway that does not run, and what it needs.
     private func banner(for configuration: NodeSettings, omitted: [(String, String)]) -> String {
         let scheme = configuration.tls == nil || configuration.metricsAllowInsecureTCP ? "http://" : "https://"
         let data = configuration.dataDirectory ?? ""
@@ -118,7 +119,7 @@ final class DevelopmentSetup {
         rows += configuration.clientsListen.map { ("clients", $0) }
         rows += configuration.metricsListen.map { ("page", $0.replacing("tcp:", with: scheme)) }
         for gateway in configuration.listeningGateways {
-            let warning = gateway.usesTLS ? "" : ", open to all users of this host"
+            let warning = gateway.usesTLS || gateway.roles.demandsCredentials ? "" : ", open to all users of this host"
             rows += gateway.listen.map { (gateway.name, $0.hasPrefix("tcp:") ? $0 + warning : $0) }
         }
         rows += omitted

@@ -25,8 +25,8 @@ struct RunCommand: DaemonCommand {
     @Flag(
         name: .customLong("dev"),
         help: """
-            Run one node for development, without a file. Its gateways and its page listen on loopback, raftctl finds \
-            it without options, and its data is deleted at the end.
+            Run one node for development, without a file. Its page listens on loopback, raftctl finds it without \
+            options, and its data is deleted at the end. It opens a gateway only if --set configures it.
             """)
     var isDevelopment = false
 

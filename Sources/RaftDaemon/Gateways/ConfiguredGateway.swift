@@ -18,8 +18,8 @@ struct ConfiguredGateway: Sendable {
                 + "that other members use replaces 0.0.0.0"),
         SettingKey(
             "allowInsecureTCP", .boolean, default: false,
-            summary: "Serve the gateway over TCP in clear text, also to other hosts, and also if the node has "
-                + "certificates; everybody who can connect has defaultRole, or else operate"),
+            summary: "Serve the gateway over TCP in clear text, also if the node has certificates; everybody who can "
+                + "connect, which on loopback is every user of the host, has defaultRole, or else operate"),
         SettingKey(
             "maximumConnections", .integer(in: 1...1 << 20), default: 4096,
             summary: "The maximum number of connections to the gateway; further ones are closed"),
@@ -82,6 +82,17 @@ struct ConfiguredGateway: Sendable {
 
     /// Returns the whole name of one of the gateway's settings.
     func key(_ setting: String) -> String { "\(section).\(setting)" }
+
+    /// Whether the gateway listens on TCP without TLS.
+    var hasPlaintextTCP: Bool { !usesTLS && listen.contains { $0.hasPrefix("tcp:") } }
+
+    /// Returns whether the gateway may listen on a TCP address (rule N3).
+    ///
+    /// Every user of the host can connect to loopback, but none can read the connections of another. So tokens are
+    /// enough there, provided that a client without one gets no role.
+    func allowsTCP(at address: RaftAddress) -> Bool {
+        usesTLS || allowInsecureTCP || address.isLoopback && roles.demandsCredentials
+    }
 
     /// Returns the options of the gateway's server. Records a notice if the process may not open enough descriptors.
     /// - Parameter context: The context of the gateway's module.

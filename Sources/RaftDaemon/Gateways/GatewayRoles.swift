@@ -1,6 +1,5 @@
 import RaftCore
 import RaftNetwork
-import RaftTracing
 
 /// The settings that give each client of a gateway its role (rule N3).
 ///
@@ -62,6 +61,8 @@ struct GatewayRoles: Equatable, Sendable {
     var hasNames: Bool { !grants.isEmpty }
     /// The role of a client that uses TLS and has no other one.
     var defaultRole: ClientRole? { defaultGrant?.role }
+    /// Whether a client gets a role only by a certificate or a token, also without TLS.
+    var demandsCredentials: Bool { defaultGrant == .noRole }
 
     /// Returns the role of a connection's client, or the setting that would give it one.
     func decide(on connection: Listener.Connection) -> Decision {
@@ -80,7 +81,7 @@ struct GatewayRoles: Equatable, Sendable {
             guard let name else {
                 return admit(role, else: "has no common name in its certificate: set \(defaultKey)\(note)")
             }
-            let shown = EscapedText.line(String(decoding: name.utf8.prefix(256), as: UTF8.self))
+            let shown = String(decoding: name.utf8.prefix(256), as: UTF8.self)
             let problem = "has the certificate “\(shown)”, which has no role"
             if let grant = grants[Array(name.utf8)] {
                 return admit(grant.role, else: "\(problem): change its entry in \(rolesKey)")

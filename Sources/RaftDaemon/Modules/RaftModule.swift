@@ -181,7 +181,7 @@ public struct RaftModule: Sendable {
     /// - Parameters:
     ///   - machine: The type of the state machine that the gateway serves. The settings must choose such a state
     ///     machine, or one with this type as its `Reader`.
-    ///   - developmentPort: The port on loopback that `run --dev` gives the gateway, if it is free.
+    ///   - developmentPort: The port on loopback that `run --dev` gives the gateway on request, if it is free.
     ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
     ///     settings are read, also by the command `check`.
     ///   - importers: Let the command `restore` accept the files of the server that the gateway replaces. They are used

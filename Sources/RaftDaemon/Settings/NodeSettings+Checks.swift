@@ -97,10 +97,12 @@ extension NodeSettings {
 
     private func checkClients() throws(SettingsProblem) {
         try checkListener(
-            "clients.listen", addresses: clientsListen,
-            isTCPAllowed: { _ in clientsAllowInsecureTCP || tls != nil },
-            lets: "read and change everything", allowedBy: "clients.allowInsecureTCP",
-            others: [(listen, "members", "clients need")])
+            "clients.listen", addresses: clientsListen, others: [(listen, "members", "clients need")]
+        ) { address in
+            if clientsAllowInsecureTCP || tls != nil { return nil }
+            return UnixAddresses.clearText(
+                address, lets: "read and change everything", allowedBy: "clients.allowInsecureTCP")
+        }
         guard settings.isSet("clients.advertise") else { return }
         for (position, text) in clientsAdvertise.enumerated() {
             try AddressSetting(text: text, key: "clients.advertise", element: position).checkReachable()
@@ -110,9 +112,12 @@ extension NodeSettings {
     private func checkMetrics() throws(SettingsProblem) {
         try checkListener(
             "metrics.listen", addresses: metricsListen,
-            isTCPAllowed: { $0.isLoopback || metricsAllowInsecureTCP || tls != nil },
-            lets: "read the metrics", allowedBy: "metrics.allowInsecureTCP",
-            others: [(listen, "members", "metrics need"), (clientsListen, "clients", "metrics need")])
+            others: [(listen, "members", "metrics need"), (clientsListen, "clients", "metrics need")]
+        ) { address in
+            // This port serves no stored data and takes no change, so the users of the host may read it.
+            if address.isLoopback || metricsAllowInsecureTCP || tls != nil { return nil }
+            return UnixAddresses.clearText(address, lets: "read the metrics", allowedBy: "metrics.allowInsecureTCP")
+        }
     }
 
     private func checkGateways() throws(SettingsProblem) {
@@ -121,7 +126,7 @@ extension NodeSettings {
             guard !gateway.listen.isEmpty else {
                 throw SettingsProblem(
                     gateway.key("listen"),
-                    "is empty, and clients could not reach the gateway: add an address such as tcp:127.0.0.1:7300")
+                    "is empty, and clients could not reach the gateway: add an address such as unix:gateway.sock")
             }
             if gateway.allowInsecureTCP, gateway.tls != nil {
                 throw SettingsProblem(
@@ -130,9 +135,8 @@ extension NodeSettings {
             }
             try checkListener(
                 gateway.key("listen"), addresses: gateway.listen,
-                isTCPAllowed: { $0.isLoopback || gateway.allowInsecureTCP || gateway.usesTLS },
-                lets: "read and change everything", allowedBy: gateway.key("allowInsecureTCP"),
-                others: others.map { ($0, $1, "gateway \(gateway.name) needs") })
+                others: others.map { ($0, $1, "gateway \(gateway.name) needs") }
+            ) { rejection(ofTCP: $0, for: gateway) }
             others.append((gateway.listen, "gateway \(gateway.name)"))
             guard settings.isSet(gateway.key("advertise")) else { continue }
             for (position, text) in gateway.advertise.enumerated() {
@@ -141,20 +145,30 @@ extension NodeSettings {
         }
     }
 
+    /// Returns why a gateway may not listen on a TCP address; nil if it may.
+    private func rejection(ofTCP address: RaftAddress, for gateway: ConfiguredGateway) -> String? {
+        guard !gateway.allowsTCP(at: address) else { return nil }
+        var text = UnixAddresses.clearText(
+            address, lets: "read and change everything", allowedBy: gateway.key("allowInsecureTCP"))
+        guard address.isLoopback else { return text }
+        if settings.table[gateway.key("tokens")] != nil {
+            text += "; or use \(gateway.key("tokens")), and set \(gateway.key("defaultRole")) to none"
+        }
+        return text + "; since 0.2.0, loopback is no exception: see Upgrading in CHANGELOG.md"
+    }
+
     /// Checks the addresses of a listener.
     /// - Parameters:
-    ///   - deed: The actions that a program could take if it connects over TCP.
     ///   - others: The addresses of other listeners, with words for the error message.
+    ///   - rejectionOfTCP: Returns why the listener may not use a TCP address, or nil.
     private func checkListener(
-        _ key: String, addresses: [String], isTCPAllowed: (RaftAddress) -> Bool, lets deed: String,
-        allowedBy: String, others: [(taken: [String], by: String, needs: String)]
+        _ key: String, addresses: [String], others: [(taken: [String], by: String, needs: String)],
+        rejectionOfTCP: (RaftAddress) -> String?
     ) throws(SettingsProblem) {
         for (position, text) in addresses.enumerated() {
             let setting = AddressSetting(text: text, key: key, element: position)
             let address = try setting.address()
-            if case .tcp = address.kind, !isTCPAllowed(address) {
-                throw setting.problem(UnixAddresses.clearText(address, lets: deed, allowedBy: allowedBy))
-            }
+            if case .tcp = address.kind, let rejection = rejectionOfTCP(address) { throw setting.problem(rejection) }
             try setting.checkListenable(after: addresses[..<position])
             for other in others {
                 guard let taken = other.taken.first(where: { setting.overlaps($0) }) else { continue }
@@ -205,10 +219,6 @@ extension NodeSettings {
                         + gateway.key("advertise"))
             }
             let needsToken = settings.isSet(gateway.key("tokens")) && gateway.roles.defaultRole == nil
-            let hasTCP = gateway.listen.contains { $0.hasPrefix("tcp:") }
-            if hasTCP, !gateway.usesTLS, !gateway.allowInsecureTCP, !needsToken {
-                add(gateway.key("listen"), "is TCP in clear text: any user of this host can read and change everything")
-            }
             if gateway.roles.hasNames, !gateway.usesTLS || gateway.clientCertificates == .none {
                 add(gateway.key("roles"), isIgnored: true, "has no effect: the gateway asks for no certificates")
             }

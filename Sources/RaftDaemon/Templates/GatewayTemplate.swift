@@ -177,8 +177,8 @@ extension PackageTemplate {
                 }
 
                 """,
-            configuration: "gateways: { \(name): { listen: [\"tcp:127.0.0.1:7300\"] } }\n",
-            commands: "printf 'SET message hello\\nGET message\\n' | nc -q 1 127.0.0.1 7300",
+            configuration: "gateways: { \(name): { listen: [\"unix:\(name).sock\"] } }\n",
+            commands: "printf 'SET message hello\\nGET message\\n' | nc -q 1 -U \(name).sock",
             adoption: "Then add the section `gateways.\(name)` to the settings of each node, and restart it again.")
     }
 }

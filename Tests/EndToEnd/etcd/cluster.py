@@ -68,7 +68,7 @@ class EtcdCluster(Cluster):
             "transport": {"listen": [f"tcp:{self.listening[node]}"], "unix": {"allowInsecureTCP": not self.tls}},
             "members": [f"{other + 1}=tcp:{self.peers[other]}" for other in NODES],
             "bootstrap": node not in self.replaced,
-            "gateways": {"etcd": {"listen": [f"tcp:{self.addresses[node]}"]}},
+            "gateways": {"etcd": {"listen": [f"tcp:{self.addresses[node]}"], "allowInsecureTCP": not self.tls}},
             **self.settings,
         }
         if self.threads:

@@ -37,7 +37,7 @@ class SmallDisks(SQLCluster):
         self.gateways = {node: next(ADDRESSES) for node in (1, 2, 3)}
 
     def start(self, node):
-        super().start(node, setting=f'gateways.hrana.listen: ["tcp:{self.gateways[node]}"]')
+        super().start(node, setting=f'gateways.hrana: {{ listen: ["tcp:{self.gateways[node]}"], allowInsecureTCP: true }}')
 
     def form(self):
         self.history = open(self.directory / "statements.log", "w")

@@ -53,7 +53,7 @@ class SQLCluster(Cluster):
 class GatewayCluster(SQLCluster):
     """Three nodes with the gateway hrana. With `partitions`, they reach each other through proxies that obey `cut`."""
     may_crash = False
-    gateway_settings = {}
+    gateway_settings = {"allowInsecureTCP": True}
     election = os.environ.get("ELECTION", "1s..2s")
     token = None
     mutations = {}

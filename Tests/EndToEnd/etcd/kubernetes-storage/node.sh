@@ -22,7 +22,7 @@ clients: { listen: ["unix:$data/$id.sock"] }
 members: [$members]
 bootstrap: true
 raft: { bootstrapDelay: 0s }
-gateways: { etcd: { listen: ["tcp:$client"], threads: 4, progressInterval: ${PROGRESS:-10m} } }
+gateways: { etcd: { listen: ["tcp:$client"], allowInsecureTCP: true, threads: 4, progressInterval: ${PROGRESS:-10m} } }
 tracing: { sink: stderr }
 END
 SWIFT_BACKTRACE=enable=no exec "$BINARIES/raftd" run --config "$data/$id.yaml"
