@@ -36,6 +36,7 @@ package final class SupervisorRunner: Sendable {
         var probes: Probes
         var certificates: [Certificates] = []
         var gatewayProblems: (@Sendable () -> [RaftProblem])?
+        var settingsProblem: RaftProblem?
         var gatewayDecisions: [String: GatewayDecision] = [:]
         var observer: (@Sendable (ClusterView) -> Void)?
         /// Each client may have only a few calls pending.
@@ -61,6 +62,7 @@ package final class SupervisorRunner: Sendable {
     private let discoverer: Discoverer?
     private let clock: @Sendable () -> Duration
     private let disk: DiskGauge?
+    private let archiverFile: ArchiverFile?
     private let alarms = AlarmThread(name: "raft-supervisor")
     private let shared: Mutex<Shared>
     private let work: Mutex<Work>
@@ -76,6 +78,7 @@ package final class SupervisorRunner: Sendable {
         self.clock = clock
         progress = LivenessMonitor(raft, clock: clock)
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
+        archiverFile = raft.dataDirectory.map { ArchiverFile(in: $0) }
         var host = HostState()
         #if arch(arm64)
         host.architecture = "arm64"
@@ -97,6 +100,7 @@ package final class SupervisorRunner: Sendable {
                 if bytes.isEmpty { shared.inbox.askers.insert(sender) } else { shared.inbox.reports[sender] = bytes }
             }
         }
+        if let saved = archiverFile?.saved { archive.merge(saved) }
         disk?.measure()
         post(.deadline)
     }
@@ -125,7 +129,7 @@ package final class SupervisorRunner: Sendable {
     /// The certificates whose expiry is reported.
     var certificates: [Certificates] { shared.withLock { $0.certificates } }
 
-    /// Includes certificates in the metric of the earliest expiry, and in the warning of it.
+    /// Includes certificates in the metric of the earliest expiry, and in the warnings of it and of a failed reload.
     package func reportExpiry(of certificates: Certificates) {
         shared.withLock { $0.certificates.append(certificates) }
     }
@@ -134,6 +138,9 @@ package final class SupervisorRunner: Sendable {
     package func setGatewayProblems(_ problems: @escaping @Sendable () -> [RaftProblem]) {
         shared.withLock { $0.gatewayProblems = problems }
     }
+
+    /// Sets the warning that a reload has rejected the settings; nil after one that has succeeded.
+    package func setSettingsProblem(_ problem: RaftProblem?) { shared.withLock { $0.settingsProblem = problem } }
 
     /// Sets the function that gets a view once a second. It must not block.
     package func observe(_ observer: @escaping @Sendable (ClusterView) -> Void) {
@@ -329,6 +336,7 @@ package final class SupervisorRunner: Sendable {
             }
             guard isPeriodic else { return }
             disk?.measure()
+            if let status = archive.status { archiverFile?.save(status) }
             shared.withLock { $0.observer }?(view)
         case .setStateAside(let index):
             Task { [raft, weak self] in
@@ -357,10 +365,11 @@ package final class SupervisorRunner: Sendable {
         let views = [
             work.snapshotFailure.map(NodeProblems.problem(ofFailedSnapshot:)), work.supervisor.problemOfDigests,
         ]
+        let settings = shared.withLock { $0.settingsProblem }.map { [$0] } ?? []
         let sample = NodeProblems.Sample(
             metrics: metrics.stateMachine, stored: raft.machineProblems(), views: views.compactMap { $0 },
             gateways: shared.withLock { $0.gatewayProblems }?() ?? [], memory: MemoryLimits.measure(),
-            host: work.forecasts.problems(metrics, certificates: certificates, disk: disk?.space, at: now))
+            host: settings + work.forecasts.problems(metrics, certificates: certificates, disk: disk?.space, at: now))
         work.found.record(sample, at: now, tracer: raft.tracer)
         shared.withLock { shared in
             shared.host.problems = work.found.problems

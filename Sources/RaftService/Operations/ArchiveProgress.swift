@@ -66,10 +66,15 @@ final class ArchiveProgress: Sendable {
         }
     }
 
-    /// Adopts the report that another member knows, if it is later.
+    /// Adopts the report that another member or an earlier process knows, if it is later.
     func merge(_ other: ArchiverStatus) {
         state.withLock { state in
-            if let own = state.latest?.status, (own.term, own.number) >= (other.term, other.number) { return }
+            // After a recovery, the data directory has a report to the former cluster, whose terms mean nothing here.
+            if let own = state.latest?.status, own.report.cluster == other.report.cluster,
+                (own.term, own.number) >= (other.term, other.number)
+            {
+                return
+            }
             state.latest = (other, clock())
         }
     }
