@@ -73,7 +73,9 @@ final class SecretsFile: Sendable {
     init(at path: String, tracer: RaftTracer) throws(WebSocketTransport.OptionError) {
         self.path = path
         self.tracer = tracer
-        state = Mutex(State(secrets: try Self.read(path).map(Secret.init)))
+        let lines = try Self.readLines(path)
+        try Self.check(lines, of: path)
+        state = Mutex(State(secrets: lines.map(Secret.init)))
     }
 
     /// The secret that this process sends.
@@ -83,7 +85,7 @@ final class SecretsFile: Sendable {
     var problem: RaftProblem? {
         guard let reason = state.withLock({ $0.problem }) else { return nil }
         return RaftProblem(
-            "the old secrets stay in use: \(reason)",
+            reason,
             advice: "correct the file of secrets, because the node cannot restart with it; it is read every second")
     }
 
@@ -96,33 +98,52 @@ final class SecretsFile: Sendable {
     }
 
     /// Reads the file again, and revokes the secrets that it no longer has. It blocks, and needs a single caller.
-    ///
-    /// If the file has a mistake, the secrets stay: an editor or a secret store may be replacing it just now.
     func reload() {
         let old = state.withLock { $0 }
-        let secrets: [Secret]
+        var new = State(secrets: old.secrets)
+        var lines: [[UInt8]] = []
         do {
-            secrets = try Self.read(path).map { line in old.secrets.first { $0.matches(line) } ?? Secret(line) }
+            lines = try Self.readLines(path)
+            try Self.check(lines, of: path)
+            new.secrets = lines.map { line in old.secrets.first { $0.matches(line) } ?? Secret(line) }
         } catch {
-            guard error.message != old.problem else { return }
-            state.withLock { $0.problem = error.message }
-            return tracer.error(
-                .secretsRejected, "the old secrets stay in use: \(error.message)", fields: [.reason(error.message)])
+            // A node cannot work without a secret, and an editor or a secret store may be replacing the file just now.
+            let remaining = Self.secrets(remainingOf: old.secrets, in: lines)
+            if !remaining.isEmpty { new.secrets = remaining }
+            let effect = remaining.isEmpty ? "the old secrets stay in use" : "the secrets were reloaded only in part"
+            new.problem = "\(effect): \(error.message)"
         }
-        guard old.problem != nil || !secrets.elementsEqual(old.secrets, by: ===) else { return }
-        state.withLock { $0 = State(secrets: secrets) }
-        let removed = old.secrets.filter { secret in !secrets.contains { $0 === secret } }
+        let hasChanged = !new.secrets.elementsEqual(old.secrets, by: ===)
+        guard hasChanged || new.problem != old.problem else { return }
+        state.withLock { $0 = new }
+        let removed = old.secrets.filter { secret in !new.secrets.contains { $0 === secret } }
         for secret in removed { secret.revoke() }
+        if let problem = new.problem { tracer.error(.secretsRejected, problem, fields: [.reason(problem)]) }
+        guard hasChanged || new.problem == nil else { return }
+        let count = new.secrets.count
         tracer.notice(
-            .secretsReloaded, "the secrets in \(path) were reloaded: \(secrets.count) valid, \(removed.count) removed",
-            fields: [.path(path), .count(secrets.count)])
+            .secretsReloaded, "the secrets in \(path) were reloaded: \(count) valid, \(removed.count) removed",
+            fields: [.path(path), .count(count)])
     }
 
-    /// Returns the one or two lines of the file. An error never quotes them.
-    private static func read(_ path: String) throws(WebSocketTransport.OptionError) -> [[UInt8]] {
-        func problem(_ message: String) -> WebSocketTransport.OptionError {
-            WebSocketTransport.OptionError(option: "secretsFile", message: message)
-        }
+    /// Returns the secrets of a file that has a mistake, which must not delay a revocation (rule N3).
+    ///
+    /// These are the old secrets that still have a line, even with stray spaces. If none has, the file's correct line
+    /// replaces them. More than two lines may be another file altogether, whose text is not secret.
+    private static func secrets(remainingOf old: [Secret], in lines: [[UInt8]]) -> [Secret] {
+        let unspaced = lines.map { line in line.filter { $0 > UInt8(ascii: " ") } }
+        let kept = old.filter { secret in unspaced.contains(where: secret.matches) }
+        guard kept.isEmpty, lines.count <= 2 else { return kept }
+        return lines.filter(isSecret).map(Secret.init)
+    }
+
+    private static func isSecret(_ line: [UInt8]) -> Bool {
+        let visible = UInt8(ascii: "!")...UInt8(ascii: "~")
+        return Secret.lengths.contains(line.count) && line.allSatisfy(visible.contains)
+    }
+
+    /// Returns the lines of the file that are not empty.
+    private static func readLines(_ path: String) throws(WebSocketTransport.OptionError) -> [[UInt8]] {
         var bytes = [UInt8](repeating: 0, count: maximumBytes + 1)
         do {
             let file = try File(opening: path)
@@ -131,19 +152,24 @@ final class SecretsFile: Sendable {
         } catch {
             throw .init(option: "secretsFile", message: "\(path) cannot be read: \(error)", isUnreadable: true)
         }
-        let lines = bytes.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }
-        guard bytes.count <= maximumBytes, (1...2).contains(lines.count) else {
+        guard bytes.count <= maximumBytes else {
+            throw .init(option: "secretsFile", message: "\(path) must have one or two secrets, but is too large")
+        }
+        return bytes.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }.map { Array($0) }
+    }
+
+    /// Checks that the lines are one or two secrets. An error never quotes them.
+    private static func check(_ lines: [[UInt8]], of path: String) throws(WebSocketTransport.OptionError) {
+        func problem(_ message: String) -> WebSocketTransport.OptionError {
+            WebSocketTransport.OptionError(option: "secretsFile", message: message)
+        }
+        guard (1...2).contains(lines.count) else {
             throw problem("\(path) must have one or two secrets, each on a line, as from “openssl rand -hex 32”")
         }
-        let visible = UInt8(ascii: "!")...UInt8(ascii: "~")
-        for (index, line) in lines.enumerated() {
-            guard Secret.lengths.contains(line.count), line.allSatisfy(visible.contains) else {
-                throw problem(
-                    "secret \(index + 1) in \(path) must have 32 to 512 ASCII characters and no spaces, as from "
-                        + "“openssl rand -hex 32”")
-            }
-        }
-        return lines.map { Array($0) }
+        guard let index = lines.firstIndex(where: { !isSecret($0) }) else { return }
+        throw problem(
+            "secret \(index + 1) in \(path) must have 32 to 512 ASCII characters and no spaces, as from "
+                + "“openssl rand -hex 32”")
     }
 }
 
@@ -157,6 +183,6 @@ extension EventKind {
     static var secretsRejected: EventKind {
         EventKind(
             "websocket.secrets.rejected", id: "d87a42c95b1e4630a7f08e3b6c92d514", level: .error, fields: "reason",
-            "The file of the members' secrets has a mistake, so the old secrets stay valid.")
+            "The file of the members' secrets has a mistake. The old secrets stay valid only if it has no usable one.")
     }
 }

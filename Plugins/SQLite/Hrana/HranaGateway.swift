@@ -9,13 +9,7 @@ import Synchronization
 /// The gateway that speaks Hrana, libSQL's protocol, as JSON over HTTP/1.1.
 ///
 /// An ``HTTPConnection`` reads each request, and the ``StreamRouter`` runs it on a ``Stream``, here or on the leader.
-final class HranaGateway: AuthenticatingGateway, RelayingGateway, ProblemReporter {
-    /// The tokens in use, and the reason why the last reload has not replaced them.
-    private struct Credentials {
-        var tokens = Tokens()
-        var problem: String?
-    }
-
+final class HranaGateway: AuthenticatingGateway, RelayingGateway {
     let limits: Limits
     let router: StreamRouter
     /// The memory of requests and responses.
@@ -23,7 +17,7 @@ final class HranaGateway: AuthenticatingGateway, RelayingGateway, ProblemReporte
     /// Returns whether the node passes its own readiness probe.
     let isReady: @Sendable () -> Bool
     private let tokensPath: String?
-    private let credentials: Mutex<Credentials>
+    private let tokens: Mutex<Tokens>
 
     /// - Parameters:
     ///   - tokensPath: The file of bearer tokens; nil if there are none.
@@ -37,7 +31,7 @@ final class HranaGateway: AuthenticatingGateway, RelayingGateway, ProblemReporte
         self.tokensPath = tokensPath
         router = StreamRouter(node, relay: relay, reads: reads, limits: limits)
         buffers = MemoryBudget(limit: limits.bufferedBytes)
-        credentials = Mutex(Credentials(tokens: try tokensPath.map(Tokens.init(readingFrom:)) ?? Tokens()))
+        tokens = Mutex(try tokensPath.map(Tokens.init(readingFrom:)) ?? Tokens())
     }
 
     var applicationProtocols: [String] { ["http/1.1"] }
@@ -74,26 +68,24 @@ final class HranaGateway: AuthenticatingGateway, RelayingGateway, ProblemReporte
             guard let connectionRole else { throw HranaError(.unauthorized, "the request has no token: \(advice)") }
             return connectionRole
         }
-        guard let role = credentials.withLock({ $0.tokens }).role(of: words[1].drop { $0 == " " }) else {
+        guard let role = tokens.withLock({ $0 }).role(of: words[1].drop { $0 == " " }) else {
             throw HranaError(.unauthorized, "the token is unknown: add its hash to the file gateways.hrana.tokens")
         }
         return role
     }
 
+    /// Replaces the tokens, also if the file has a mistake. The old ones must not stay, because the same edit may have
+    /// revoked one of them (rule N3).
     func reloadCredentials() throws {
         guard let tokensPath else { return }
         do {
-            let tokens = try Tokens(readingFrom: tokensPath)
-            credentials.withLock { $0 = Credentials(tokens: tokens) }
+            let new = try Tokens(readingFrom: tokensPath)
+            tokens.withLock { $0 = new }
         } catch {
-            credentials.withLock { $0.problem = error.description }
-            throw error
+            tokens.withLock { $0 = error.remaining }
+            let effect = error.remaining.isEmpty ? "no token is valid" : "only the tokens of correct lines are valid"
+            throw Tokens.Problem(description: "\(effect): \(error)")
         }
-    }
-
-    var problems: [RaftProblem] {
-        guard let problem = credentials.withLock({ $0.problem }) else { return [] }
-        return [RaftProblem("the old tokens stay in use: \(problem)", advice: "correct the file, and reload")]
     }
 }
 #endif

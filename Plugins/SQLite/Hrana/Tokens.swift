@@ -9,15 +9,19 @@ import RaftSQLite
 ///
 /// A fast hash is enough, because a token is a long random text and not a password.
 struct Tokens {
-    /// The reason why a file cannot be used, as the end of a sentence about its setting.
+    /// The first mistake in a file, as the end of a sentence about its setting.
     struct Problem: Error, CustomStringConvertible {
         let description: String
         var isUnreadable = false
+        /// The tokens of the file's correct lines; none if it cannot be read.
+        var remaining = Tokens()
     }
 
     private static let maximumBytes = 1 << 20
 
     private var roles: [[UInt8]: ClientRole] = [:]
+
+    var isEmpty: Bool { roles.isEmpty }
 
     init() {}
 
@@ -36,20 +40,29 @@ struct Tokens {
     }
 
     init(_ text: String, path: String) throws(Problem) {
+        var mistake: String?
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             let words = line.split(whereSeparator: \.isWhitespace)
             guard let first = words.first, !first.hasPrefix("#") else { continue }
-            // The message never quotes the line, which may have a token in place of its hash.
-            func problem(_ message: String) -> Problem { Problem(description: "\(path):\(index + 1): \(message)") }
-            guard let role = ClientRole.allCases.first(where: { "\($0)" == first }) else {
-                throw problem("the line must begin with read, write or operate")
-            }
-            guard words.count > 1, case .blob(let hash)? = SQLValue(hex: words[1]), hash.count == SHA256.byteCount
-            else {
-                throw problem("the role must be followed by the 64 digits from “printf %s TOKEN | sha256sum”")
-            }
-            guard roles.updateValue(role, forKey: hash) == nil else { throw problem("the hash is given twice") }
+            guard let message = addLine(words) else { continue }
+            mistake = mistake ?? "\(path):\(index + 1): \(message)"
         }
+        if let mistake { throw Problem(description: mistake, remaining: self) }
+    }
+
+    /// Adds the token of a line, and returns the line's mistake, if any.
+    ///
+    /// The message never quotes the line, which may have a token in place of its hash.
+    private mutating func addLine(_ words: [Substring]) -> String? {
+        guard let role = ClientRole.allCases.first(where: { "\($0)" == words[0] }) else {
+            return "the line must begin with read, write or operate"
+        }
+        guard words.count > 1, case .blob(let hash)? = SQLValue(hex: words[1]), hash.count == SHA256.byteCount else {
+            return "the role must be followed by the 64 digits from “printf %s TOKEN | sha256sum”"
+        }
+        let earlier = roles[hash]
+        roles[hash] = min(role, earlier ?? role)
+        return earlier == nil ? nil : "the hash is given twice"
     }
 
     /// Returns the name of an authenticated request's token in the audit log: the first 8 digits of its hash.

@@ -89,8 +89,9 @@ public protocol AuthenticatingGateway: Gateway {
 
     /// Reloads the credentials. The daemon calls it at each reload, on a thread that may block.
     ///
-    /// Afterwards each connection gets a ``CredentialsReloadedEvent``.
-    /// - Throws: A one-line error, which the daemon logs. The old credentials must stay in use then.
+    /// Afterwards each connection gets a ``CredentialsReloadedEvent``, also if this method throws.
+    /// - Throws: A one-line error, which the daemon logs, and shows in the status until a reload succeeds. A credential
+    ///   that was removed must be invalid even then: a mistake elsewhere in a file must not delay a revocation.
     func reloadCredentials() throws
 }
 

@@ -59,11 +59,13 @@ public final class GatewayServer: Service {
     private let hasListened = Atomic<Bool>(false)
     private let isOpen = Atomic<Bool>(true)
     private let roles: Mutex<GatewayRoles>
+    /// The warning for the status, from a failed reload of the credentials until one succeeds.
+    private let reloadProblem = Mutex<RaftProblem?>(nil)
 
     /// Creates a server with four threads and without TLS, for tests of a gateway.
     /// - Parameters:
     ///   - address: A Unix socket, or a TCP port of the loopback interface, such as `tcp:127.0.0.1:7300`.
-    ///   - role: The role of all clients.
+    ///   - role: The role of all clients. On TCP, these are all users of the host.
     /// - Throws: `TransportError` if the address is not valid.
     public convenience init(
         _ gateway: any Gateway, listeningOn address: String, role: ClientRole = .operate
@@ -153,8 +155,16 @@ public final class GatewayServer: Service {
     /// Has a gateway with credentials of its own read them again, and tells its connections.
     func reloadCredentials() throws {
         guard let gateway = gateway as? any AuthenticatingGateway else { return }
-        try gateway.reloadCredentials()
+        let result = Result { try gateway.reloadCredentials() }
+        // A reload that fails may have revoked credentials too.
         for channel in listener.channels { channel.pipeline.fireUserInboundEventTriggered(CredentialsReloadedEvent()) }
+        var problem: RaftProblem?
+        if case .failure(let error) = result {
+            problem = RaftProblem(
+                "the reload of its credentials has failed: \(error)", advice: "correct the credentials, and reload")
+        }
+        reloadProblem.withLock { $0 = problem }
+        try result.get()
     }
 
     /// Serves clients, and runs the gateway's work in the background.
@@ -204,9 +214,10 @@ extension Listener.Connection {
 }
 
 extension GatewayServer: ProblemReporter {
-    /// The gateway's own problems, and a warning while it is at 90 % of its connection limit.
+    /// The gateway's own problems, and warnings of a failed reload and of 90 % of its connection limit.
     public var problems: [RaftProblem] {
-        let own = (gateway as? any ProblemReporter)?.problems ?? []
+        let failed = reloadProblem.withLock { $0 }.map { [$0] } ?? []
+        let own = failed + ((gateway as? any ProblemReporter)?.problems ?? [])
         let (used, limit) = listener.slots
         guard used >= limit - limit / 10 else { return own }
         let crowded = RaftProblem(

@@ -50,6 +50,11 @@ extension DaemonNode {
             outcome.rejection = "\(error)".onOneLine
             tracer.error(.settingsRejected, "\(outcome)", fields: [.reason("\(error)".onOneLine)])
         }
+        // The rejected settings may revoke a key or a role, which stays valid until they are correct.
+        service.supervisor.setSettingsProblem(
+            outcome.rejection.map {
+                RaftProblem("the old settings stay in use: \($0)", advice: "correct the settings, and reload")
+            })
         var problems = outcome.rejection.map { ["settings not reloaded: \($0)"] } ?? []
         for each in certificates {
             do {
@@ -71,7 +76,7 @@ extension DaemonNode {
                 let reason = "\(error)".onOneLine
                 problems.append("credentials of gateway \(name) not reloaded: \(reason)")
                 tracer.error(
-                    .settingsRejected, "the old credentials of gateway \(name) stay in use: \(reason)",
+                    .settingsRejected, "the reload of the credentials of gateway \(name) has failed: \(reason)",
                     fields: [.reason(reason)])
             }
         }
@@ -94,6 +99,10 @@ extension DaemonNode {
         var changeable = Self.changeable
         for gateway in new.listeningGateways {
             guard let server = gateways.server(named: gateway.name) else { continue }
+            // The sockets change only at a restart. Until then, roles that were written for TLS or for a Unix socket
+            // must not open a plaintext port that has so far demanded tokens (rule N3).
+            let isPlaintext = configuration.listeningGateways.contains { $0.name == gateway.name && $0.hasPlaintextTCP }
+            guard !isPlaintext || gateway.allowInsecureTCP || gateway.roles.demandsCredentials else { continue }
             server.setRoles(gateway.roles)
             changeable += GatewayRoles.keys.map { gateway.key($0.name) }
         }

@@ -38,8 +38,10 @@ package final class Certificates: Sendable {
         var watched: Set<Expiry> = []
         /// For each certificate, the number of days before its expiry at which the last warning was logged.
         var warnedDays: [Expiry: Int64] = [:]
-        /// The last reason why changed files were not loaded.
+        /// The reason why the last reload has failed; nil if it has succeeded.
         var rejection: TransportError?
+        /// The result of the last periodic reload, so that each failure is logged once.
+        var loggedRejection: TransportError?
         /// The open connections, by their gate.
         var channels: [ObjectIdentifier: any Channel] = [:]
         #if TLS
@@ -115,6 +117,14 @@ package final class Certificates: Sendable {
         return RaftProblem(describe(expiry, at: now), advice: "renew it; the node loads new files within a minute")
     }
 
+    /// The warning for the status, from a failed reload until one succeeds.
+    package var reloadProblem: RaftProblem? {
+        guard let rejection = state.withLock({ $0.rejection }) else { return nil }
+        return RaftProblem(
+            "the old certificates stay in use: \(rejection.message)",
+            advice: "correct the files of the certificates; the node loads them within a minute, or at a reload")
+    }
+
     /// The time of day, with which the validity of certificates is compared.
     var secondsSince1970: Int64 { Int64(clock() / 1_000_000_000) }
 
@@ -164,7 +174,13 @@ package final class Certificates: Sendable {
     /// - Throws: One line that names the file and says what to do. The old certificates then stay in use.
     @discardableResult
     package func reload() throws(TransportError) -> Bool {
-        try loading.withLock { _ throws(TransportError) -> Bool in try loadIfChanged() }
+        try loading.withLock { _ throws(TransportError) -> Bool in
+            let result = Result { () throws(TransportError) -> Bool in try loadIfChanged() }
+            state.withLock { state in
+                if case .failure(let error) = result { state.rejection = error } else { state.rejection = nil }
+            }
+            return try result.get()
+        }
     }
 
     private func loadIfChanged() throws(TransportError) -> Bool {
@@ -221,8 +237,8 @@ package final class Certificates: Sendable {
         var rejection: TransportError?
         do throws(TransportError) { try reload() } catch { rejection = error }
         let isNew = state.withLock { state in
-            defer { state.rejection = rejection }
-            return state.rejection != rejection
+            defer { state.loggedRejection = rejection }
+            return state.loggedRejection != rejection
         }
         if isNew, let rejection {
             tracer.error(

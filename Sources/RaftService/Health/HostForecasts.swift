@@ -27,7 +27,7 @@ struct HostForecasts {
             certificates.compactMap(\.expiryProblem).first, syncs.problem, descriptors,
             disk.flatMap { Self.sizeProblem(shortfall: replacementShortfall($0)) },
         ]
-        return found.compactMap { $0 } + (transportProblems?() ?? [])
+        return certificates.compactMap(\.reloadProblem) + found.compactMap { $0 } + (transportProblems?() ?? [])
     }
 
     /// Returns a problem if nine tenths of the file descriptors are open.
