@@ -1,5 +1,20 @@
 public import Logging
 
+/// The schedule on which `follow` confirms that its node keeps up with the cluster.
+struct FreshnessCheck {
+    /// The time between two reads, and the age of the state that each accepts.
+    var interval = Duration.seconds(1)
+    /// The time for which reads may fail, which outlasts a failover.
+    var tolerance = Duration.seconds(10)
+}
+
+/// The result of one of the tasks that `follow` waits for.
+private enum FollowStep<State: Sendable, Output: Sendable>: Sendable {
+    case loaded(State, RaftOutputs<Output>)
+    case received([OutputEvent<Output>], from: RaftOutputs<Output>)
+    case finished
+}
+
 extension RaftNode {
     /// Follows this node's state: loads it, delivers the output of each later command, and reloads it after a gap.
     ///
@@ -14,27 +29,65 @@ extension RaftNode {
     ///   - onState: Receives each result of `load`, which replaces all earlier states and outputs.
     ///   - onOutput: Receives the outputs in log order. If it is slow, it causes a gap, and delays no command.
     /// - Throws: The error of a closure. `RaftError` if the state cannot be read, for example because the state
-    ///   machine has halted.
+    ///   machine has halted. Its code is `tooStale` if the node has been out of touch with its cluster for 10 seconds,
+    ///   so that the state that you hold may be stale (rule H6).
     public func follow<State: Sendable>(
         _ load: @escaping @Sendable (Machine.Reader) throws -> State,
         isolation: isolated (any Actor)? = #isolation,
         onState: (State) async throws -> Void,
         onOutput: (Machine.Output) async throws -> Void
     ) async throws {
-        loading: while let (state, outputs) = try await loadWhenAvailable(load) {
-            try await onState(state)
-            for await event in outputs.cancelOnGracefulShutdown() {
-                guard case .output(let output, _) = event else { continue loading }
-                try await onOutput(output)
+        try await follow(load, checking: FreshnessCheck(), isolation: isolation, onState: onState, onOutput: onOutput)
+    }
+
+    func follow<State: Sendable>(
+        _ load: @escaping @Sendable (Machine.Reader) throws -> State, checking check: FreshnessCheck,
+        isolation: isolated (any Actor)? = #isolation,
+        onState: (State) async throws -> Void,
+        onOutput: (Machine.Output) async throws -> Void
+    ) async throws {
+        typealias Step = FollowStep<State, Machine.Output>
+        let loadState: @Sendable () async throws -> Step = {
+            try await loadWhenAvailable(load).map { Step.loaded($0.value, $0.outputs) } ?? .finished
+        }
+        // Until the first load, the caller holds nothing that could be stale.
+        let first = try await loadState()
+        guard case .loaded = first else { return }
+        try await withThrowingTaskGroup(of: Step.self) { group in
+            defer { group.cancelAll() }
+            group.addTask { first }
+            group.addTask {
+                try await cancelWhenGracefulShutdown { try await throwWhenStale(check) }
+                return .finished
             }
-            return
+            steps: while let step = try await group.next() {
+                let source: RaftOutputs<Machine.Output>
+                switch step {
+                case .finished: return
+                case .loaded(let state, let outputs):
+                    source = outputs
+                    try await onState(state)
+                case .received(let events, let outputs):
+                    source = outputs
+                    for event in events {
+                        if Task.isCancelled || Task.isShuttingDownGracefully { return }
+                        guard case .output(let output, _) = event else {
+                            group.addTask { try await loadState() }
+                            continue steps
+                        }
+                        try await onOutput(output)
+                    }
+                }
+                group.addTask { await source.nextBatch().map { Step.received($0, from: source) } ?? .finished }
+            }
         }
     }
 
     /// Returns a service that follows the state as long as your server runs: see `follow`.
     ///
-    /// The service never throws. It logs an error, and reloads the state after `pause`, which doubles with each error
-    /// in a row, up to a minute. It stops only at a graceful shutdown, or when its task is cancelled.
+    /// The service never throws. It logs each error, such as `tooStale`, and reloads the state after `pause`, which
+    /// doubles with each error in a row, up to a minute. It stops only at a graceful shutdown, or when its task is
+    /// cancelled.
     public func following<State: Sendable>(
         _ load: @escaping @Sendable (Machine.Reader) throws -> State,
         retryingAfter pause: Duration = .seconds(1), logger: Logger = Logger(label: "raft"),
@@ -44,6 +97,26 @@ extension RaftNode {
         BackgroundService {
             await retry("following the state", after: pause, logger: logger) {
                 try await follow(load, onState: onState, onOutput: onOutput)
+            }
+        }
+    }
+
+    /// Throws once the node has failed for too long to confirm its state. Returns when the task is cancelled.
+    ///
+    /// A partitioned or removed member gets no outputs, just like one whose cluster is idle. Only a read tells them
+    /// apart. One with a maximum age costs nothing if another has been confirmed lately, so all callers share a round.
+    private func throwWhenStale(_ check: FreshnessCheck) async throws(RaftError) {
+        var confirmed = ContinuousClock.now
+        while (try? await Task.sleep(for: check.interval)) != nil {
+            do throws(RaftError) {
+                try await read(.stale(atMost: check.interval)) { (_: Machine.Reader) in }
+                confirmed = .now
+            } catch {
+                // A node that has stopped finishes its outputs, after the last one.
+                if error.code == .stopped || error.code == .cancelled { continue }
+                guard .now - confirmed >= check.tolerance else { continue }
+                throw RaftError(
+                    .tooStale, "the followed state may be stale, because this node cannot confirm it: \(error.message)")
             }
         }
     }

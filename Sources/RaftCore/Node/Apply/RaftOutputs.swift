@@ -21,7 +21,7 @@ extension OutputEvent: Equatable where Output: Equatable {}
 /// daemon, where outputs are bytes, so does one that is 16 MiB behind. Iterate over a sequence only once.
 public struct RaftOutputs<Output: Sendable>: AsyncSequence, Sendable {
     /// Returns the next events, which are at least one; nil at the end.
-    private let nextBatch: @Sendable () async -> [OutputEvent<Output>]?
+    package let nextBatch: @Sendable () async -> [OutputEvent<Output>]?
 
     init(nextBatch: @escaping @Sendable () async -> [OutputEvent<Output>]?) { self.nextBatch = nextBatch }
 
