@@ -31,6 +31,7 @@ struct SnapshotImport {
     /// The size of the values, less that of the references which stand for them.
     private var omittedBytes = 0
     private var warnings: [String] = []
+    private var doubts: [String] = []
     private var problems: [String] = []
     private var problemCount = 0
 
@@ -55,7 +56,7 @@ struct SnapshotImport {
                 }
                 return [UInt8](item.value)
             }
-            return ImportedState(view, notes: notes)
+            return ImportedState(view, notes: notes, doubts: work.doubts)
         } catch let corruption as Corruption {
             throw StorageError(
                 .corrupt,
@@ -92,7 +93,7 @@ struct SnapshotImport {
 
     private mutating func checkOrigin() throws {
         if !file.hasDigest {
-            warnings.append(
+            doubts.append(
                 "the file has no SHA-256, so corruption can go undetected, and a copy of member/snap/db can lack the "
                     + "latest writes; use 'etcdctl snapshot save' if etcd still runs")
         }
@@ -101,7 +102,7 @@ struct SnapshotImport {
             if try Self.decode(key, as: PBRaisedAlarm.self).alarm == .corrupt { isCorrupt = true }
         }
         if isCorrupt {
-            warnings.append("etcd had the alarm CORRUPT; make sure that this file is from a healthy member")
+            doubts.append("etcd had the alarm CORRUPT, so this file may be from the member whose data has diverged")
         }
     }
 

@@ -22,9 +22,8 @@ final class SnapshotStream: CallHandler {
 
     func start() {
         call.handler = self
-        // A cluster that has lost its quorum needs a backup most.
-        let hasLostLeader = server.node.hasLostLeader(at: server.loop.now)
-        server.batches.read(linearizable: !hasLostLeader, for: call) { [self] machine in
+        // A member without a leader may lack acknowledged writes, and nothing in the file would show that (rule R1).
+        server.batches.read(linearizable: true, for: call) { [self] machine in
             guard server.totals.snapshots.reserve(1) else { throw EtcdError.tooManyRequests }
             // Logged at once, because a client that leaves early still has a part of the data.
             call.beginOperation("start a snapshot of revision \(machine.revision)")(nil)

@@ -169,7 +169,15 @@ public struct RaftRecovery: Sendable {
 
     private func importFile(at path: String, with importer: any StateImporter) throws -> FileRestoration {
         let beginning = ClusterRecovery.Beginning.random(addresses)
-        func read() throws -> ImportedState { try importer.importedState(from: path, at: beginning.wallClock) }
+        func read() throws -> ImportedState {
+            let imported = try importer.importedState(from: path, at: beginning.wallClock)
+            guard imported.doubts.isEmpty || acceptedRisks.contains(.corruption) else {
+                let doubts = imported.doubts.joined(separator: "; ")
+                throw StorageError(
+                    .corrupt, "nothing was changed: \(doubts); if there is no better copy, \(advice(.corruption))")
+            }
+            return imported
+        }
         // A state machine on disk writes temporary files in the data directory, so it needs the storage's lock. Other
         // importers run before the storage is opened, so that a rejected file leaves no data directory behind.
         let readEarly = importer is any StoredStateMachine ? nil : try read()
@@ -177,7 +185,7 @@ public struct RaftRecovery: Sendable {
         let snapshot = try withEmptyNode { node in
             try node.importState(of: machine, as: beginning) {
                 let imported = try readEarly ?? read()
-                notes = imported.notes
+                notes = imported.notes + imported.doubts.map { "warning: " + $0 }
                 return imported.view
             }
         }

@@ -8,6 +8,7 @@ public struct RecoveryRisk: Hashable, Sendable, CustomStringConvertible {
     /// The data is not what the node last wrote, according to its mark (rule M10).
     public static let amnesia = RecoveryRisk("amnesia")
     /// Log entries, the write-ahead log, the snapshot or the on-disk state are corrupt. Everything after a gap in the
-    /// log is lost, and so are the corrupt parts of the state. A quarantined state (rule H4) counts as corrupt.
+    /// log is lost, and so are the corrupt parts of the state. A quarantined state (rule H4) counts as corrupt,
+    /// and so does an imported file that its importer has doubts about.
     public static let corruption = RecoveryRisk("corruption")
 }

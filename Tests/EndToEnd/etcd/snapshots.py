@@ -56,7 +56,7 @@ class Server(Cluster):
     def settings(self):
         return self.write_settings(self.number, {
             "transport": {"listen": [f"unix:{self.directory}/peer"]},
-            "gateways": {"etcd": {"listen": ["tcp:" + self.address]}}})
+            "gateways": {"etcd": {"listen": ["tcp:" + self.address], "allowInsecureTCP": True}}})
 
     def restore_command(self):
         return [self.programs / "raftd", "restore", "--config", self.settings(), self.file]
@@ -180,7 +180,9 @@ def other_files():
             require(ran.returncode == 1 and "corrupt snapshot of etcd" in ran.stderr, otherwise=ran)
             require(not (server.directory / "2").exists(), otherwise="a corrupt file has left a data directory")
         server.file = server.directory / "1/member/snap/db"
-        report = run(*server.restore_command())
+        ran = subprocess.run(server.restore_command(), capture_output=True, text=True)
+        require(ran.returncode == 1 and "--accept corruption" in ran.stderr, otherwise=ran)
+        report = run(*server.restore_command(), "--accept", "corruption")
         require("keys: 1," in report and "can lack the latest writes" in report, otherwise=report)
     print("ok: corrupt files, and the database of a data directory")
 

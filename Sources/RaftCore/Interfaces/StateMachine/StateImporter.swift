@@ -25,10 +25,15 @@ public struct ImportedState: Sendable {
     public var view: any SnapshotView
     /// The lines that the operator is shown, such as a summary of the file and warnings.
     public var notes: [String]
+    /// The reasons why the state may be corrupt or lack writes, such as a missing checksum.
+    ///
+    /// A restore rejects a state that has any, unless the operator accepts the risk `corruption`.
+    public var doubts: [String]
 
     /// Creates the result of an import.
-    public init(_ view: any SnapshotView, notes: [String] = []) {
+    public init(_ view: any SnapshotView, notes: [String] = [], doubts: [String] = []) {
         self.view = view
         self.notes = notes
+        self.doubts = doubts
     }
 }

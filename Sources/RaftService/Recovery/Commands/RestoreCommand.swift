@@ -50,7 +50,8 @@ package struct RestoreCommand<Node: NodeArguments>: RecoveryCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Continue although the node's mark shows that it had data before (amnesia).", valueName: "risk"))
+            "Continue although the node's mark shows that it had data before (amnesia), or a snapshot of etcd has no "
+                + "SHA-256 or has the alarm CORRUPT (corruption).", valueName: "risk"))
     var accept: [RiskArgument] = []
 
     @Option(help: ArgumentHelp("text or json.", valueName: "format"))
