@@ -19,7 +19,7 @@ TREE := .build-prove/tree
 PROVE := -c release --traits default,TestBuild --package-path $(TREE) --scratch-path $(CURDIR)/.build-prove
 CHECK := .build-prove/release/raft-check
 # The programs that tests start, beside raftd and raftctl.
-TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
+TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService KeptDaemon StockDaemon
 # The traits that take long to build, separated by commas.
 HEAVY_TRAITS := TLS,Etcd,SQLite
 comma := ,
@@ -222,7 +222,7 @@ bench: deps ## Speed: measure throughput and latency; TABLE=NAME chooses another
 	@$(if $(ROUND_TRIPS),BINARIES=.build/release Tests/EndToEnd/sqlite/measure-round-trips.py)
 	@$(if $(ROWS),$(if $(OTHER_ROWS),$(BENCH) --rows $(OTHER_ROWS)),$(BENCH))
 
-lint: ## Every day: check format, imports, words and links
+lint: ## Every day: check format, imports, words, links, scripts and kept data
 	@$(SWIFT) format lint --strict --configuration .swift-format --recursive Package.swift \
 		$(wildcard Sources Plugins Tools Examples Tests)
 	@scripts/check-structure.py
@@ -230,6 +230,8 @@ lint: ## Every day: check format, imports, words and links
 	@scripts/check-guides.py
 	@scripts/link-docs.py --check
 	@scripts/add-switches.py --check
+	@scripts/lint-scripts.sh
+	@scripts/check-kept-data.sh
 	@! grep -nP 'environment\["(?!SWIFT_RAFT_)' Package.swift || \
 		{ echo "Package.swift also runs in the builds of users: begin its variables with SWIFT_RAFT_"; exit 1; }
 

@@ -35,6 +35,7 @@ def put(key, value):
 class Connection:
     """Speaks the client protocol, because a process of raftctl for each write would be no load."""
     PROPOSE, QUERY, CALL, TRANSLATE, BYTES, REPLY, OUTPUT = 0x10, 0x11, 0x12, 0x18, 0x40, 0x42, 0x45
+    OPEN_SESSION, PROPOSE_IN_SESSION, PROPOSE_WITH_KEY, ERROR, SESSION = 0x30, 0x31, 0x33, 0x41, 0x60
 
     def __init__(self, path):
         self.socket = socket.socket(socket.AF_UNIX)

@@ -24,7 +24,20 @@ extension RealProcesses {
             "A kept store has its keys, history, leases and users", .slow, arguments: KeptData.releases,
             KeptData.Source.allCases)
         func store(release: String, source: KeptData.Source) async throws {
-            let kept = try await KeptData("keyvalue", source, of: release)
+            try await expectStore("keyvalue", from: source, of: release)
+        }
+
+        #if SQLite
+        @Test(
+            "A kept store in the storage sqlite has its keys, history, leases and users", .slow,
+            arguments: KeptData.releases, KeptData.Source.allCases)
+        func storageSQLite(release: String, source: KeptData.Source) async throws {
+            try await expectStore("storage-sqlite", from: source, of: release)
+        }
+        #endif
+
+        private func expectStore(_ name: String, from source: KeptData.Source, of release: String) async throws {
+            let kept = try await KeptData(name, source, of: release)
             try await kept.start(from: source)
             let long = String(repeating: "x", count: 1000)
             #expect(try await kept.ask("list") == "colour\tblue\nleased\theld\nlong\t\(long)")

@@ -9,7 +9,7 @@ struct KeptData {
     /// The files from which a node can get its state.
     enum Source: String, CaseIterable { case directory, backup, archive }
 
-    private static let folder = packageDirectory + "/Tests/Server/IntegrationTests/Kept"
+    static let folder = packageDirectory + "/Tests/Server/IntegrationTests/Kept"
     static let releases = ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).sorted()
 
     let cluster: ProcessCluster
@@ -17,13 +17,15 @@ struct KeptData {
     private let program: String
 
     /// Unpacks the files of one source.
-    init(_ module: String, _ source: Source = .directory, of release: String = "0.1.0") async throws {
-        self.module = module
-        program = module == "second" ? "StockDaemon" : "raftd"
-        cluster = try ProcessCluster.make(size: 1, program: program)
+    /// - Parameter name: A name in the script's table `KEPT`.
+    init(_ name: String, _ source: Source = .directory, of release: String = "0.1.0") async throws {
+        module = ["storage-sqlite": "keyvalue", "sql-limits": "sql"][name] ?? name
+        program = ["second": "StockDaemon", "raffle": "KeptDaemon", "ledger": "KeptDaemon"][name] ?? "raftd"
+        let storage = name == "storage-sqlite" ? "sqlite" : "lmdb"
+        cluster = try ProcessCluster.make(size: 1, program: program, storages: [storage])
         cluster.set(["machine.module": module, "bootstrap": "false"])
         let tar = try ChildProcess(
-            ["/bin/tar", "-xzf", "\(Self.folder)/\(release)/\(module).tar.gz", "-C", cluster.directory]
+            ["/bin/tar", "-xzf", "\(Self.folder)/\(release)/\(name).tar.gz", "-C", cluster.directory]
                 + (source == .directory ? ["1", "1.mark"] : [source.rawValue]))
         let code = try await tar.waitForExit()
         try #require(code == 0)
