@@ -18,7 +18,7 @@ public protocol Daemon {
     /// of the type with hyphens, `counter-daemon` for `CounterDaemon`.
     static var name: String { get }
 
-    /// The version that `--version` prints. Default: `0.1.0`.
+    /// The version that `--version` prints. Default: `0.2.0`.
     static var version: String { get }
 
     /// The modules that the settings choose from, in addition to the built-in ones: the storages `lmdb` and `memory`,
@@ -35,7 +35,7 @@ public protocol Daemon {
 
 extension Daemon {
     public static var name: String { hyphenated("\(Self.self)") }
-    public static var version: String { "0.1.0" }
+    public static var version: String { "0.2.0" }
     public static var bootstrapsLogging: Bool { false }
 
     /// Runs the command that the process was started with, and exits with its exit code.

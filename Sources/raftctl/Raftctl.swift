@@ -17,7 +17,7 @@ struct Raftctl: AsyncParsableCommand {
             4 rejected; 5 outcome unknown, the change may or may not be applied; 64 usage; 71 out of threads or \
             file descriptors. The help of status and verify has further ones.
             """,
-        version: "0.1.0",
+        version: "0.2.0",
         groupedSubcommands: [
             CommandGroup(
                 name: "Key-value",

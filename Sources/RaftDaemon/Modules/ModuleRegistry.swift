@@ -20,7 +20,7 @@ package struct ModuleRegistry: Sendable {
     /// - Throws: `DaemonError` if two modules have the same name, if a name is not allowed, or if no module
     ///   is a state machine.
     package init(
-        daemon: String = "raftd", version: String = "0.1.0", bootstrapsLogging: Bool = false,
+        daemon: String = "raftd", version: String = "0.2.0", bootstrapsLogging: Bool = false,
         modules added: [RaftModule], embedding: RaftSettings? = nil
     ) throws(DaemonError) {
         self.daemon = daemon
