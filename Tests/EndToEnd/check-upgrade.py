@@ -4,38 +4,32 @@
 usage: check-upgrade.py [keyvalue] [sql]
 
 In each direction, one node is killed, one loses its data and gets a snapshot from the other release, and the leader is stopped.
-After each step all members must have the same digest and every acknowledged write, and both releases must be able to lead.
+These two rollouts hold the version. A third one upgrades with the default, so that the cluster raises its version.
+While a node is down, the other two must acknowledge writes. After each step all members must have the same digest and every
+acknowledged write, and both releases must be able to lead.
 
-BINARIES is the directory of the new raftd and raftctl, and OLD_BINARIES that of the old ones. Without it, the last release is
-built once, below .build/releases. Before the first tag there is nothing to compare, and only the restarts are tested.
-BRIEF=1 writes less, and does not go back.
+BINARIES is the directory of the new raftd and raftctl, and OLD_BINARIES that of the old ones, which need the same SQLite. Without
+it, the last release in scripts/releases.txt is built once, below .build/releases. BRIEF=1 writes less, and does not go back.
 """
-import json, os, pathlib, shutil, signal, subprocess, sys
+import json, os, pathlib, shutil, signal, subprocess, sys, time
 
 sys.dont_write_bytecode = True
+from lib import releases
 from lib.client import load, put
-from lib.cluster import BRIEF, ROOT, Cluster, binaries, wait_until
+from lib.cluster import BRIEF, Cluster, binaries, wait_until
 
 NEW = binaries()
 MACHINES = ["keyvalue", "sql"]
+# How nodes 1, 2 and 3 go down.
+FAULTS = ["killed", "erased", "stopped"]
+STOPS = ["stopped"] * 3
 
 
 def last_release():
-    """Returns the directory of the old programs; that of the new ones if nothing is released yet."""
+    """Returns the directory of the old programs."""
     if os.environ.get("OLD_BINARIES"):
         return pathlib.Path(os.environ["OLD_BINARIES"]).resolve()
-
-    def git(*arguments):
-        return subprocess.check_output(["git", "-C", ROOT, *arguments], text=True).split()
-
-    tags = git("tag", "--merged=HEAD", "--sort=version:refname", "--list", "[0-9]*.[0-9]*.[0-9]*")
-    if not tags:
-        if len(list((ROOT / "Tests/Server/IntegrationTests/Kept").iterdir())) > 1:
-            sys.exit("this clone lacks the tag of the last release: fetch the whole history, or set OLD_BINARIES")
-        return NEW
-    folder = ROOT / ".build/releases" / tags[-1]
-    if not folder.exists():
-        git("-c", "advice.detachedHead=false", "clone", "--quiet", "--branch", tags[-1], ROOT, folder)
+    folder = releases.last_release()
     subprocess.run(["make", "-C", folder, "static"], check=True)
     return folder / ".build/static/release"
 
@@ -46,13 +40,14 @@ class Upgraded(Cluster):
     def __init__(self, machine, old):
         super().__init__("upgrade", programs=old)
         self.machine = machine
+        self.holds_version = True
         self.release = dict.fromkeys(self.nodes, old)
 
     def start(self, node):
         settings = {
             "transport.listen": [f"unix:{self.directory}/{node}.peer"], "bootstrap": True, "machine.module": self.machine,
             "members": [f"{other}=unix:{self.directory}/{other}.peer" for other in self.nodes],
-            "raft.heartbeat": "100ms", "raft.election": "1s..2s", "raft.snapshotEntries": 500, "raft.holdVersion": True,
+            "raft.heartbeat": "100ms", "raft.election": "1s..2s", "raft.snapshotEntries": 500, "raft.holdVersion": self.holds_version,
         }
         self.launch(node, [self.release[node] / "raftd", "run", "--config", self.write_settings(node, settings)])
 
@@ -76,14 +71,14 @@ class Upgraded(Cluster):
 
     def lead(self, node, writes):
         self.until_done("transfer-leader", str(node))
-        before = len(writes)
-        wait_until(f"writes succeed under node {node}", lambda: len(writes) > before + (10 if BRIEF else 300))
+        wait_for_writes(f"under node {node}", writes, 10 if BRIEF else 300)
 
     def replace(self, node, programs, how, writes):
         # Node 3 is the last to change its release.
         self.lead(3, writes)
         if self.stop(node, signal.SIGTERM if how == "stopped" else signal.SIGKILL) != 0 and how == "stopped":
             sys.exit(f"FAILED: node {node} has ended with an error. {self.end_of_log(node)}")
+        wait_for_writes(f"without node {node}", writes, 10)
         if how == "erased":
             shutil.rmtree(self.directory / str(node))
             self.must("snapshot", on=3)
@@ -108,6 +103,12 @@ class Upgraded(Cluster):
         print(f"ok: {self.machine}, {step}: all members have the {len(numbers)} acknowledged writes", flush=True)
 
 
+def wait_for_writes(when, writes, count):
+    """Waits for writes that are sent from now on, because the answers to earlier ones prove no quorum."""
+    before, now = len(writes), time.time()
+    wait_until(f"writes succeed {when}", lambda: sum(write.sent > now for write in writes[before:]) > count)
+
+
 def value(number):
     """Returns short values, and long ones, which the store keeps only in files."""
     return str(number) * (100 if number % 10 == 0 else 1)
@@ -117,18 +118,23 @@ if set(sys.argv[1:]) - set(MACHINES):
     sys.exit(__doc__)
 old = last_release()
 if old.samefile(NEW):
-    print("SKIPPED: the comparison of releases, which needs a tag, or other programs in OLD_BINARIES. Only restarts are tested.", flush=True)
-    rollouts = [("restarted", NEW)]
+    print("SKIPPED: the comparison of releases, which needs other programs in OLD_BINARIES. Only restarts are tested.", flush=True)
+    rollouts = [("restarted", NEW, FAULTS)]
 else:
     print(f"old: {old}\nnew: {NEW}", flush=True)
-    rollouts = [("upgraded", NEW)] + ([] if BRIEF else [("rolled back", old)])
+    rollouts = [("upgraded", NEW, FAULTS)] + ([] if BRIEF else [("rolled back", old, FAULTS), ("upgraded for good", NEW, STOPS)])
 for machine in sys.argv[1:] or MACHINES:
     with Upgraded(machine, old) as cluster:
         if machine == "sql":
             cluster.must("sql", "CREATE TABLE item (id INTEGER PRIMARY KEY, value TEXT, token)")
         with load([cluster.client_socket(node) for node in cluster.nodes], cluster.command) as writes:
-            for name, programs in rollouts:
-                for node, how in (1, "killed"), (2, "erased"), (3, "stopped"):
+            for name, programs, ways in rollouts:
+                cluster.holds_version = ways is FAULTS
+                for node, how in enumerate(ways, 1):
                     cluster.replace(node, programs, how, writes)
                     cluster.check(writes, f"node {node} was {how} and {name}")
+            if not cluster.holds_version:
+                # This returns once the version is raised, so that the last writes use it.
+                cluster.until_done("raise-version")
+                cluster.lead(1, writes)
         cluster.check(writes, "at the end")

@@ -213,6 +213,10 @@ def test_servers_scaling(run, servers):
     run(FOLDER / "check-scaling.py", servers)
 
 
+def test_released_examples(run, swift, makefile):
+    run(FOLDER / "check-examples.py", *makefile["QUICK"], SWIFT_DETERMINISTIC_HASHING=1)
+
+
 def test_no_traits(run, swift, makefile):
     for product in "raftd", "raftctl":
         run(*swift, "build", *makefile["QUICK"], "--disable-default-traits", "--scratch-path", ".build/no-traits", "--product", product)
