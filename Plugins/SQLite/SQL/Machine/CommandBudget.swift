@@ -3,6 +3,9 @@
 ///
 /// It counts what is the same on every member, never pages. Its worst case is small enough for admission to reserve
 /// it for every command in flight (rule D15). The numbers decide outcomes, so they are not settings.
+///
+/// An entry over its budget stays in the log, and its command is proposed again. A replay with a larger budget would
+/// apply both. So the numbers, and how work counts, change only at a new version of the state machine (rule C10).
 struct CommandBudget {
     /// The disk space that a command within the budget can take in the write-ahead log. Admission counts it twice.
     ///

@@ -13,6 +13,8 @@ import Darwin
 /// `@unchecked Sendable`: its owner lends it to one thread at a time.
 final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// The bounds of one call. Those of commands decide outcomes, so they are not settings.
+    ///
+    /// A logged entry does the same for ever, so such a bound changes only at a new version of the state machine (C10).
     struct Limits {
         /// The steps of SQLite's bytecode in a command. Time would differ between members.
         var commandSteps: Int32 = 100_000_000

@@ -4,6 +4,9 @@ import GRDBSQLite
 /// The allowlist for clients' statements. Anything that is not listed here is refused.
 ///
 /// A command must have the same effect on every member. A query runs on one member, so it may do a little more.
+///
+/// A logged entry does the same for ever, also if it was refused. So a rule for commands becomes stricter or looser
+/// only at a new version of the state machine (rule C10).
 struct StatementRules {
     let isQuery: Bool
 
