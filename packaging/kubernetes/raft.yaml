@@ -57,9 +57,11 @@ spec:
   # The autopilot adapts the membership to this number. Keep at least the lower bound of autopilot.voters.
   replicas: 3
   ordinals: { start: 1 }
-  # No pod gets ready alone, so all must start together. An update still replaces one pod at a time.
+  # No pod gets ready alone, so all must start together.
   podManagementPolicy: Parallel
-  minReadySeconds: 10
+  # A rolling update ignores the disruption budget, and would stop a second voter while one is not ready. So a changed pod is
+  # replaced only when you evict it, as the guide "Containers" shows. The null clears what Kubernetes has set for an older file.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
     matchLabels: { app.kubernetes.io/name: raft }
   template:
@@ -120,7 +122,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A node that has lost its volume returns without a vote. Updates and evictions must wait until it votes again.
+          # A node that has lost its volume returns without a vote. Evictions must wait until it votes again.
           # An election is shorter than three failures.
           readinessProbe:
             httpGet: { scheme: HTTPS, port: metrics, path: "/readyz?voter" }

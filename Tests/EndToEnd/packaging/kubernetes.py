@@ -313,6 +313,7 @@ archive = volume_of("data-raft-archive-0") / "archive"
 eventually("the archiver takes a backup", lambda: is_archived(committed))
 
 run("kubectl", "rollout", "restart", "statefulset/raft")
+update = subprocess.Popen(["bash", "-e", "-c", guide_block("eviction")], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 fewest = 3
 
 
@@ -322,7 +323,7 @@ def update_has_ended():
     fewest = min(fewest, len(ready))
     if ready:
         running[ready[0]].raftctl("put", "during", "update")
-    return ready == PODS and is_updated()
+    return ready == PODS and is_updated() and update.poll() == 0
 
 
 eventually("an update replaces the pods, and no write fails", update_has_ended)
@@ -345,6 +346,12 @@ check("it still names the hosts", reads_by_etcd("raft-1", gateway))
 eventually("a pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-3"))
 eventually("it stops", lambda: ready_pods(held=["raft-3"]) == PODS[:2] and "raft-3" not in running)
 check("the budget rejects a second eviction", not evicts("raft-2"))
+run("kubectl", "rollout", "restart", "statefulset/raft")
+with (WORK / "update.log").open("w") as log:
+    update = subprocess.Popen(["bash", "-e", "-c", guide_block("eviction")], stdout=log, stderr=log)
+eventually("an update waits too", lambda: (WORK / "update.log").read_text().count("disruption budget") >= 2)
+update.kill()
+check("it has stopped no second voter", ready_pods(held=["raft-3"]) == PODS[:2])
 running["raft-1"].raftctl("put", "last", "write")
 
 shutil.rmtree(volume_of("data-raft-3"))
