@@ -24,6 +24,10 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     private let threads: (writer: WorkerThread, readers: ReaderPool?)?
     /// Called before each result is returned.
     private let delay: @Sendable () async -> Void
+    /// Whether only reads of any age succeed, as on a member that is cut off from the others.
+    let isPartitioned = Atomic(false)
+    /// The number of reads that have failed for that reason.
+    let rejectedReads = Atomic(0)
 
     /// Creates a cluster whose state machine has this state.
     ///
@@ -163,7 +167,11 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
-        try await use { try $0.withReader(body) }.get()
+        if isPartitioned.load(ordering: .relaxed), guarantee != .stale {
+            rejectedReads.add(1, ordering: .relaxed)
+            throw RaftError(.notLeader, "no leader is known")
+        }
+        return try await use { try $0.withReader(body) }.get()
     }
 
     public func readWithOutputs<Value: Sendable>(

@@ -11,6 +11,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 extension RaftModule {
     fileprivate static let keyValue = machine("keyvalue") { _ in KeyValueMachine() }
@@ -174,7 +175,25 @@ struct DaemonTLSTests {
         let message = try #require(sink.events(of: .certificatesRejected).first).message
         #expect(message.contains("belongs to raft://other/members/1: use the certificate of raft://test/members/1"))
         #expect(try await client.status().clusterName == "test")
+        #expect(await eventually { Self.warns(node, of: "the old certificates stay in use") })
         await client.close()
+        await node.shutdown()
+    }
+
+    private static func warns(_ node: DaemonNode, of text: String) -> Bool {
+        node.service.supervisor.problems.contains { $0.message.hasPrefix(text) }
+    }
+
+    @Test("A revocation that is rejected with other settings is a warning in the status, until it applies (N3)", .slow)
+    func rejectedRevocation() async throws {
+        let files = try await Files()
+        let node = try await files.startNode()
+        let setting = "tls.revokedKeys=\(try files.certificates.fingerprint("client-write"))"
+        node.reload { try files.configuration([setting, "raft.heartbeat=often"]) }
+        #expect(await eventually { Self.warns(node, of: "the old settings stay in use") })
+        node.reload { try files.configuration([setting]) }
+        #expect(await eventually { !Self.warns(node, of: "the old settings stay in use") })
+        #expect(!files.canReadMetrics("client-write"))
         await node.shutdown()
     }
 

@@ -22,11 +22,20 @@ struct JournalRecordTests {
             time: 1_500_000, file: "Module/File.swift", line: 7, function: "run()")
         #expect(
             items(event) == [
-                "MESSAGE=two\nlines = one", "MESSAGE_ID=\(EventKind.leaderLost.messageID)", "PRIORITY=4",
+                "MESSAGE=two\\nlines = one", "MESSAGE_ID=\(EventKind.leaderLost.messageID)", "PRIORITY=4",
                 "SYSLOG_IDENTIFIER=raftd", "CODE_FILE=Module/File.swift", "CODE_LINE=7", "CODE_FUNC=run()",
                 "RAFT_EVENT=raft.leader.lost", "RAFT_TIME=1970-01-01T00:00:00.001500Z", "RAFT_CLUSTER=demo",
                 "RAFT_NODE=1", "RAFT_TERM=3",
             ])
+    }
+
+    @Test("A peer's text can neither forge a line nor hide the record, in the message or in a field (N3)")
+    func forgery() {
+        let text = "x\nFORGED\u{1B}]0;\\"
+        let event = TraceEvent(level: .info, kind: .leaderLost, message: text, fields: [.reason(text)], time: 0)
+        for name in ["MESSAGE", "RAFT_REASON"] {
+            #expect(items(event).contains(name + #"=x\nFORGED\u{1b}]0;\\"#))
+        }
     }
 
     @Test("An invalid message id is omitted", arguments: ["", "abc", String(repeating: "G", count: 32)])

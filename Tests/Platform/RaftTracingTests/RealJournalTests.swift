@@ -36,10 +36,11 @@ struct RealJournalTests {
         let found = try JournalExport(export).entries
         try #require(found.count == events.count)
         for (event, entry) in zip(events, found) {
-            #expect(entry["MESSAGE"] == Array(event.message.utf8) && entry["PRIORITY"] == Array("6".utf8))
+            #expect(entry["MESSAGE"] == Array(EscapedText.line(event.message).utf8))
+            #expect(entry["PRIORITY"] == Array("6".utf8))
             for field in event.fields {
                 let name = JournalFieldName.name(for: field.key)
-                #expect(entry[name] == Array(field.value.description.utf8), "\(name)")
+                #expect(entry[name] == Array(EscapedText.line(field.value.description).utf8), "\(name)")
             }
         }
     }

@@ -20,6 +20,16 @@ struct SwiftLogSinkTests {
                         + "RaftTracingTests passesOn()"
                 })
     }
+
+    @Test("A peer's text cannot forge a line, in the message or in a field (N3)")
+    func forgery() {
+        let log = CapturedLog()
+        let sink = SwiftLogSink(Logger(label: "test") { _ in CapturingHandler(log: log) })
+        let text = "x\nFORGED\u{1B}"
+        sink.record(TraceEvent(level: .info, kind: .leaderLost, message: text, fields: [.reason(text)], time: 0))
+        let expected = #"info x\nFORGED\u{1b} raft.event=raft.leader.lost raft.reason=x\nFORGED\u{1b} "#
+        #expect(log.lines.withLock { $0 }.map { $0.hasPrefix(expected) } == [true])
+    }
 }
 
 private final class CapturedLog: Sendable {

@@ -21,7 +21,7 @@ struct EtcdSettingsTests {
 
     @Test("The section of the gateway is accepted with the trait, and says how to get it otherwise")
     func section() throws {
-        let section = #"gateways: { etcd: { listen: ["tcp:127.0.0.1:2379"] } }"#
+        let section = #"gateways: { etcd: { listen: ["unix:etcd.sock"] } }"#
         #expect(try configuration("").gateways.isEmpty)
         #if Etcd
         #expect(try configuration(section).gateways == ["etcd"])
@@ -36,7 +36,7 @@ struct EtcdSettingsTests {
     func overlongName() throws {
         func section(nameBytes: Int) -> String {
             let name = String(repeating: "a", count: nameBytes)
-            return "gateways: { etcd: { listen: ['tcp:127.0.0.1:2379'], name: \(name) } }"
+            return "gateways: { etcd: { listen: ['unix:etcd.sock'], name: \(name) } }"
         }
         #expect(try configuration(section(nameBytes: 512)).gateways == ["etcd"])
         let error = #expect(throws: SettingsError.self) { try configuration(section(nameBytes: 513)) }

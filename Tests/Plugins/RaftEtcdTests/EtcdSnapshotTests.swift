@@ -1,14 +1,17 @@
 #if Etcd
 import Foundation
 import NIOCore
+import RaftBackups
 import RaftCore
 import RaftKeyValue
-import RaftTesting
+import RaftStorageLMDB
 import SwiftProtobuf
+import Synchronization
 import TestHelpers
 import Testing
 
 @testable import RaftEtcd
+@testable import RaftTesting
 
 /// `Tests/EndToEnd/etcd/check.sh snapshots` tries both directions with real etcd.
 @Suite("Snapshot files of etcd")
@@ -165,13 +168,32 @@ struct EtcdSnapshotTests {
         }
     }
 
-    @Test("A missing digest, a missing lease and the alarm CORRUPT are warnings")
-    func warnings() throws {
+    @Test(
+        "A file without a digest, or with the alarm CORRUPT, is restored only if that risk is accepted (Q1)",
+        arguments: ["no SHA-256", "CORRUPT"])
+    func doubtfulFile(doubt: String) throws {
         let alarm = Row(key: try PBRaisedAlarm.with { $0.alarm = .corrupt }.serializedBytes(), value: [])
-        let bytes = try file(["key": [put("orphan", at: 2, lease: 4)], "alarm": [alarm]])
-        let (store, notes) = try #require(try read(bytes.dropLast(32)))
+        let bytes = try doubt == "CORRUPT" ? file(["alarm": [alarm]]) : Array(file([:]).dropLast(32))
+        try Data(bytes).write(to: URL(filePath: path))
+        var recovery = RaftRecovery(KeyValueMachine(), as: 1, storage: .lmdb(at: directory.path + "/data"))
+        recovery.addresses = ["unix:/member.sock"]
+        recovery.importers = [EtcdSnapshotImporter()]
+        let error = #expect(throws: StorageError.self) { try recovery.restore(from: path) }
+        #expect(error?.message.contains(doubt) == true)
+        #expect(error?.message.hasSuffix("accept the risk .corruption") == true)
+        #expect(!FileManager.default.fileExists(atPath: directory.path + "/data"))
+
+        recovery.acceptedRisks = [.corruption]
+        var notes: [String] = []
+        try recovery.restore(from: path) { notes.append($0) }
+        #expect(notes.last?.contains(doubt) == true)
+    }
+
+    @Test("A missing lease is a warning")
+    func warnings() throws {
+        let (store, notes) = try #require(try read(file(["key": [put("orphan", at: 2, lease: 4)]])))
         #expect(try store.items.map(\.lease) == [nil])
-        for part in ["lack the latest writes", "orphan", "CORRUPT"] { #expect(notes.joined().contains(part)) }
+        #expect(notes.joined().contains("orphan"))
         #expect(try read(file([:]))?.notes.count == 1)
     }
 
@@ -245,6 +267,23 @@ struct EtcdSnapshotTests {
             let bytes = [UInt8](parts.reduce(Data()) { $0 + $1.blob })
             #expect(parts.first?.remainingBytes == UInt64(bytes.count - 32 - (512 << 10)))
             #expect(try read(bytes)?.state.items.map(\.modRevision) == [2, 3])
+        }
+    }
+
+    @Test("A member that has long been without a leader sends no snapshot, which could lack writes (R1)")
+    func loneMember() throws {
+        try EmbeddedGateway.run { gateway, client in
+            try client.put("a", "old")
+            var status = gateway.cluster.status()
+            status.leader = nil
+            gateway.server.node.handleStatus(status)
+            gateway.cluster.isPartitioned.store(true, ordering: .relaxed)
+            gateway.advance(by: .seconds(8))
+            let stream = try client.open("Maintenance/Snapshot", PBEmpty())
+            gateway.work()
+            gateway.advance(by: .seconds(60))
+            #expect(try stream.replies(as: PBSnapshotPart.self).isEmpty)
+            #expect(stream.failure == .noLeader)
         }
     }
 

@@ -443,7 +443,7 @@ struct HTTPTests {
         }
     }
 
-    @Test("A token gives its role to a client that has none, and a reload replaces the tokens")
+    @Test("A token gives its role to a client that has none, and a reload revokes it even in a broken file (N3)")
     func tokens() async throws {
         let directory = try TemporaryDirectory()
         let socket = directory.path + "/hrana.sock"
@@ -487,10 +487,14 @@ struct HTTPTests {
         // A probe needs no token, but cannot keep the connection.
         #expect(try await Client(of: socket, sending: get("/health") + get("/health")).statuses() == [200])
 
-        try writeTokens("write abc")
+        try writeTokens("write ghi\nwrite \(Self.def)")
         node.reload { try load() }
-        #expect(try await write(token: "abc") == "200")
-        #expect(node.gateways.problems.map { $0.message.contains("the old tokens stay in use") } == [true])
+        #expect(try await [write(token: "abc"), write(token: "def")] == ["401", "200"])
+        #expect(node.gateways.problems.map { $0.message.contains("only the tokens of correct lines") } == [true])
+        try FileManager.default.removeItem(atPath: directory.path + "/tokens")
+        node.reload { try load() }
+        #expect(try await write(token: "def") == "401")
+        #expect(node.gateways.problems.map { $0.message.contains("no token is valid") } == [true])
         try writeTokens("write \(Self.def)")
         node.reload { try load() }
         #expect(try await [write(token: "abc"), write(token: "def")] == ["401", "200"])

@@ -16,7 +16,7 @@ struct HranaSettingsTests {
                     node: { id: 1 }
                     storage: { module: memory }
                     members: ["1=unix:member.sock"]
-                    gateways: { hrana: { listen: ["tcp:127.0.0.1:8080"] } }
+                    gateways: { hrana: { listen: ["unix:hrana.sock"] } }
                     """, path: "/tmp/node.yaml", settings: [],
                 registry: ModuleRegistry(modules: [.machine("keyvalue") { _ in KeyValueMachine() }, .hrana]))
         }

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("The setup of run --dev", .timeLimit(.minutes(1)))
 struct DevelopmentSetupTests {
-    @Test("Each gateway that can run gets its own port on loopback, and --set has priority")
+    @Test("Only a gateway that is asked for gets a port on loopback, and --set has priority (N3)")
     func gateways() async throws {
         let registry = try builtins(
             .gateway("one", machine: KeyValueMachine.self) { _, _ in throw CancellationError() },
@@ -20,18 +20,22 @@ struct DevelopmentSetupTests {
         try await withTemporaryDirectory { directory in
             let setup = try DevelopmentSetup(registry, in: DevelopmentFolder(in: directory))
             let (configuration, banner) = try await setup.configure(
-                settings: ["gateways.two.maximumConnections=5", "node.data=/kept"], environment: [:])
-            #expect(configuration.gateways == ["one", "two"] && configuration.dataDirectory == "/kept")
+                settings: ["gateways.two.allowInsecureTCP=true", "node.data=/kept"], environment: [:])
+            #expect(configuration.gateways == ["two"] && configuration.dataDirectory == "/kept")
             #expect(!configuration.raft.verifiesReplay)
             let addresses = configuration.listeningGateways.flatMap(\.listen) + configuration.metricsListen
-            #expect(Set(addresses).count == 3)
+            #expect(Set(addresses).count == 2)
             for address in addresses {
                 #expect(address.hasPrefix("tcp:127.0.0.1:") && banner.contains(address.dropFirst(4)))
             }
             #expect(banner.contains("needs a trait") && !banner.contains("deleted"))
-            await #expect(throws: SettingsError.self) {
-                try await setup.configure(settings: ["gateways.absent.maximumConnections=5"], environment: [:])
+            #expect(banner.contains("off; --set gateways.one.allowInsecureTCP=true opens it"))
+            for setting in ["gateways.absent.allowInsecureTCP=true", "gateways.one.maximumConnections=5"] {
+                await #expect(throws: SettingsError.self) {
+                    try await setup.configure(settings: [setting], environment: [:])
+                }
             }
+            #expect(try await setup.configure(settings: [], environment: [:]).configuration.gateways.isEmpty)
         }
     }
 

@@ -1,8 +1,10 @@
 import RaftMemory
-import RaftService
-import RaftTesting
+import Synchronization
 import TestHelpers
 import Testing
+
+@testable import RaftService
+@testable import RaftTesting
 
 @Suite("Following the state", .timeLimit(.minutes(1)))
 struct FollowTests {
@@ -85,6 +87,59 @@ struct FollowTests {
         let warning = "following the state failed, and restarts in \(Duration.zero): Broken()"
         await notes.expect(["state 0", warning, "state 5"])
         try await running.stop()
+    }
+
+    // MARK: A stale state
+
+    /// Returns the code of the error with which a follower ends when its node is cut off. Nil if it goes on until the
+    /// node's third failed read, with the given tolerance.
+    private func errorAfterPartition(tolerance: Duration) async throws -> RaftError.Code? {
+        let cluster = TestCluster(Tally())
+        let following = Task {
+            try await cluster.follow(\.total, checking: FreshnessCheck(interval: .zero, tolerance: tolerance)) { _ in
+                cluster.isPartitioned.store(true, ordering: .relaxed)
+            } onOutput: { _ in
+            }
+        }
+        let closing = Task {
+            _ = await eventually { Task.isCancelled || cluster.rejectedReads.load(ordering: .relaxed) >= 3 }
+            cluster.close()
+        }
+        defer { closing.cancel() }
+        guard case .failure(let error) = await following.result else { return nil }
+        return try #require(error as? RaftError).code
+    }
+
+    @Test("It throws if its node is cut off for longer than a failover, instead of going stale in silence (H6)")
+    func partition() async throws {
+        #expect(try await errorAfterPartition(tolerance: .zero) == .tooStale)
+        #expect(try await errorAfterPartition(tolerance: .seconds(3600)) == nil)
+        #if TestBuild
+        guard Mutation.hasSwitches else { return }
+        #expect(try await Mutation.followWhileStale.during { try await errorAfterPartition(tolerance: .zero) } == nil)
+        #endif
+    }
+
+    @Test("A real member that loses its peer throws, although its cluster was idle all along (H6)", .slow)
+    func lostQuorum() async throws {
+        let network = MemoryNetwork()
+        var nodes: [Raft<Tally>] = []
+        for id in [1, 2] as [NodeID] {
+            nodes.append(
+                try await Raft.start(
+                    Tally(), as: id, storage: .memory, transport: .memory("\(id)", on: network), tracer: .silent))
+        }
+        try await nodes[0].bootstrap([1: "memory:1", 2: "memory:2"])
+        let check = FreshnessCheck(interval: .milliseconds(10), tolerance: .zero)
+        let following = Task { [nodes] in
+            try await nodes[0].follow(\.total, checking: check) { _ in
+                await nodes[1].shutdown()
+            } onOutput: { _ in
+            }
+        }
+        let error = await #expect(throws: RaftError.self) { try await following.value }
+        #expect(error?.code == .tooStale)
+        await nodes[0].shutdown()
     }
 
     // MARK: No output is lost or repeated

@@ -33,9 +33,9 @@ struct GatewayServerTests {
 
     init() throws { directory = try TemporaryDirectory() }
 
-    private func start(
-        _ gateway: Echo = Echo(), _ settings: [String] = [], sockets: [ServiceEnvironment.Socket] = []
-    ) async throws -> DaemonNode {
+    private func configuration(
+        _ gateway: Echo, _ settings: [String]
+    ) throws -> (settings: NodeSettings, registry: ModuleRegistry) {
         let registry = try ModuleRegistry(modules: [
             .machine("register") { _ in Register() }, .gateway("echo", machine: Register.self) { _, _ in gateway },
         ])
@@ -48,8 +48,15 @@ struct GatewayServerTests {
             clients: { drain: 60s }
             gateways: { echo: { listen: ["unix:\(path)"], threads: 4 } }
             """, settings: settings, registry: registry)
+        return (configuration, registry)
+    }
+
+    private func start(
+        _ gateway: Echo = Echo(), _ settings: [String] = [], sockets: [ServiceEnvironment.Socket] = []
+    ) async throws -> DaemonNode {
+        let loaded = try configuration(gateway, settings)
         let node = try await DaemonNode.start(
-            configuration: configuration, registry: registry, tracer: RaftTracer(sink: sink, level: .info),
+            configuration: loaded.settings, registry: loaded.registry, tracer: RaftTracer(sink: sink, level: .info),
             service: ServiceEnvironment(sockets: sockets))
         try await node.raft.bootstrap([1: "unix:\(directory.path)/1.sock"])
         try await node.raft.wait(for: .role(.leader))
@@ -73,10 +80,11 @@ struct GatewayServerTests {
         #expect(try await node.raft.machine(Register.self).propose(value) == value)
     }
 
-    @Test("Without TLS, clients on Unix sockets and on loopback have the role operate, and an active channel (N3)")
+    @Test("Clients on Unix sockets and with allowInsecureTCP have the role operate, and an active channel (N3)")
     func clearText() async throws {
         let port = try await freePort()
-        try await run(start(Echo(), ["gateways.echo.listen=unix:\(path),tcp:127.0.0.1:\(port)"])) { _ in
+        let listen = "gateways.echo.listen=unix:\(path),tcp:127.0.0.1:\(port)"
+        try await run(start(Echo(), [listen, "gateways.echo.allowInsecureTCP=true"])) { _ in
             for address in [
                 try SocketAddress(unixDomainSocketPath: path), try .init(ipAddress: "127.0.0.1", port: port),
             ] {
@@ -85,6 +93,20 @@ struct GatewayServerTests {
                 #expect(await client.next() == "operate")
                 #expect(await client.next() == "hello")
             }
+        }
+    }
+
+    @Test("Roles that a reload brings for a Unix socket do not open the port that still listens (N3)")
+    func rolesOfOtherSocket() async throws {
+        let port = try await freePort()
+        let closed = ["gateways.echo.listen=tcp:127.0.0.1:\(port)", "gateways.echo.defaultRole=none"]
+        let node = try await start(Echo(), closed)
+        try await run(node) { _ in
+            let outcome = node.reload { try configuration(Echo(), ["gateways.echo.defaultRole=write"]).settings }
+            #expect(outcome.deferred == ["gateways.echo.listen", "gateways.echo.defaultRole"])
+            let client = try await LineConnection(to: SocketAddress(ipAddress: "127.0.0.1", port: port))
+            client.send("GET / HTTP/1.1")
+            #expect(await client.next() == "HTTP/1.1 403 Forbidden\r")
         }
     }
 

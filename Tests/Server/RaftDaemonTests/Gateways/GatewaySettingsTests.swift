@@ -1,4 +1,5 @@
 import NIOCore
+import RaftCore
 import TestHelpers
 import Testing
 
@@ -36,6 +37,9 @@ struct GatewaySettingsTests {
             ("a: {}", "gateways.a.listen", "is empty"),
             ("a: { listen: ['tcp:0.0.0.0:80'] }", "gateways.a.listen", "or set gateways.a.allowInsecureTCP"),
             ("a: { listen: ['tcp:127.example.org:80'] }", "gateways.a.listen", "anybody on the network"),
+            ("a: { listen: ['tcp:127.0.0.1:80'] }", "gateways.a.listen", "or set gateways.a.allowInsecureTCP"),
+            ("a: { listen: ['tcp:[::1]:80'], defaultRole: read }", "gateways.a.listen", "Upgrading in CHANGELOG.md"),
+            ("a: { listen: ['tcp:0.0.0.0:80'], defaultRole: none }", "gateways.a.listen", "anybody on the network"),
             ("a: { listen: ['unix:/c'] }", "gateways.a.listen", "is the address for clients"),
             ("a: { listen: ['unix:/g'] }, b: { listen: ['unix:/g'] }", "gateways.b.listen", "address for gateway a"),
             ("a: { listen: ['unix:/g'], advertise: ['tcp:0.0.0.0:80'] }", "gateways.a.advertise", "wildcard"),
@@ -50,19 +54,33 @@ struct GatewaySettingsTests {
         #expect(error?.key == key && error?.message.contains(message) == true, "\(error as Any)")
     }
 
+    @Test(
+        "A plaintext port on loopback needs consent, or clients with credentials (N3)",
+        arguments: ["allowInsecureTCP: true", "defaultRole: none"])
+    func loopback(setting: String) async throws {
+        func isAccepted(_ more: String) -> Bool {
+            (try? configuration("a: { listen: ['tcp:127.0.0.1:80'], \(more) }")) != nil
+        }
+        #expect(isAccepted(setting))
+        #expect(!isAccepted("threads: 1"))
+        #if TestBuild
+        guard Mutation.hasSwitches else { return }
+        #expect(await Mutation.openLoopbackGateway.during { isAccepted("threads: 1") })
+        #endif
+    }
+
     @Test("A gateway learns the addresses at which its clients reach it")
     func addresses() throws {
         let configuration = try configuration(
             "a: { listen: ['tcp:0.0.0.0:80'], allowInsecureTCP: true }, "
-                + "b: { listen: ['tcp:[::1]:81'], advertise: ['tcp:raft.example.org:443'] }")
+                + "b: { listen: ['tcp:[::1]:81'], advertise: ['tcp:raft.example.org:443'], allowInsecureTCP: true }")
         let contexts = ["a", "b"].map { ModuleContext(configuration: configuration).scoped(to: .gateway, $0) }
         #expect(
             contexts.map { $0.gatewayAddresses.map(\.description) } == [
                 ["tcp:10.0.0.1:80"], ["tcp:raft.example.org:443"],
             ])
         #expect(contexts.allSatisfy { !$0.gatewayUsesTLS })
-        let hints = configuration.hints.filter { $0.key?.hasPrefix("gateways") == true }
-        #expect(hints.map(\.key) == ["gateways.b.listen"] && hints[0].message.contains("any user of this host"))
+        #expect(!configuration.hints.contains { $0.key?.hasPrefix("gateways") == true })
     }
 
     @Test("The guide has the current table")

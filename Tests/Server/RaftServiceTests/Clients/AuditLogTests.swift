@@ -86,7 +86,7 @@ struct AuditLogTests {
         #expect(values("outcome") == ["done", "done"])
     }
 
-    @Test("A client's text adds neither a line nor a field, and is truncated")
+    @Test("A client's text adds no field, and is truncated")
     func forgery() throws {
         let text = "admin\n caller=root \u{1B}[2J" + String(repeating: "x", count: 9000)
         try send([.propose(Array(text.utf8))], on: try connect(as: .operate))
@@ -94,7 +94,8 @@ struct AuditLogTests {
         harness.loop.run()
         let event = try #require(harness.sink.events(of: .operationCompleted).first)
         let all = event.message + event.fields.map(\.value.description).joined()
-        #expect(!all.utf8.contains { $0 < 0x20 })
+        // Sinks escape it. If this did too, they would show each backslash twice.
+        #expect(event.message.contains("admin\n caller"))
         #expect(!event.message.contains("="))
         #expect(all.utf8.count < 3000)
     }
