@@ -64,6 +64,13 @@ package struct StateAudit: Hashable, Codable, Sendable {
 
     package func isQuarantined(_ node: NodeID) -> Bool { self[node].map { $0.phase != .released } ?? false }
 
+    /// Returns the entry of the finding for which a node must set its state aside; nil if that state is not disputed.
+    ///
+    /// Without a majority any state may be the only right one, and a member that falls behind may lose its own.
+    package func finding(against node: NodeID) -> LogIndex? {
+        isQuarantined(node) ? self[node]?.foundAt : isUndecided ? decidedAt : nil
+    }
+
     /// Returns whether an executable is known not to be the established release.
     package func isOtherRelease(_ executable: UInt32?) -> Bool {
         establishedRelease != nil && executable != nil && executable != establishedRelease

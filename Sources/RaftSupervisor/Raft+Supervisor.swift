@@ -45,6 +45,7 @@ extension Raft {
         case .transferLeadership(let target):
             driver.submit(.transfer(to: target, givesUp: false) { complete($0) }, as: id)
         case .compact: driver.submit(.snapshot(compacts: true) { complete($0) }, as: id)
+        case .compare: beginComparison(completion: { complete($0) })
         case .bootstrap(let address): bootstrap(aloneAt: address, as: id) { completion($0.map { .formed($0) }) }
         }
     }

@@ -90,6 +90,8 @@ extension Supervisor {
         case change(AutopilotPolicy.Change, on: LeaderView)
         case transferLeadership(to: NodeID)
         case compact
+        /// Commit the entry of a comparison.
+        case compare
         /// Start a cluster of this node alone, or complete its restore.
         case bootstrap(address: String)
     }

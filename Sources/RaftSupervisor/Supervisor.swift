@@ -180,6 +180,7 @@ package struct Supervisor: Sendable {
         if let restorable = host.restorableTime {
             lastKnown.recordArchive(upTo: restorable)
         }
+        auditor.snapshotDeferredFor = vitals.snapshotDeferredFor
         updateProbes(with: sample, at: now)
         let own = report(of: sample)
         if !peersAwaitingReport.isEmpty {

@@ -23,8 +23,18 @@ extension Raft {
     /// Begins a comparison that also tests whether the digests are reproducible.
     package func beginRetest() { beginComparison(with: .retest) }
 
-    private func beginComparison(with request: SessionRequest) {
-        host.mailbox.post(proposal: CallbackProposal<Void>(payload: [], session: request, isRemote: true) { _ in })
+    /// Begins a comparison, and calls `completion` when this node has applied its entry.
+    package func beginComparison(completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void) {
+        beginComparison(with: .digest, completion: completion)
+    }
+
+    private func beginComparison(
+        with request: SessionRequest, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void = { _ in }
+    ) {
+        host.mailbox.post(
+            proposal: CallbackProposal<Void>(payload: [], session: request, isRemote: true) {
+                completion($0.map(\.index))
+            })
     }
 
     /// Asks this leader to record an audit in place of `previous`. The status shows whether it has.

@@ -43,7 +43,9 @@ extension Raft {
         let status = await status()
         guard let directory = dataDirectory, status.copiedAt ?? .zero < index else { return }
         let earlier = try File.names(in: directory).filter { $0.hasPrefix("diverged-") && $0.hasSuffix(".backup") }
-        let name = "diverged-\(index)" + (status.membership.audit.isUndecided ? DivergedStates.undecided : ".backup")
+        // A node that is too far behind to know the finding cannot tell whether a majority has made it.
+        let isFoundWrong = status.isQuarantined && !status.membership.audit.isUndecided
+        let name = "diverged-\(index)" + (isFoundWrong ? ".backup" : DivergedStates.undecided)
         guard !earlier.contains(name) else { return }
         let backup = try await openBackup()
         // The repair needs space too: for the leader's snapshot, and for the state that is built from it.

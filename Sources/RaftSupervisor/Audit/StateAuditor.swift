@@ -9,10 +9,12 @@ struct StateAuditor {
     /// The last entry at which this node had the digest of the majority.
     private var lastConfirmed = LogIndex.zero
     /// The entry of the last finding for which this process sets its state aside.
-    private var lastSetAside: LogIndex?
+    private var lastSetAside = LogIndex.zero
     /// The findings for which that has not completed. The first is in progress.
     private var settingAside: [LogIndex] = []
     private var hasIrreproducibleMismatch = false
+    /// The finding that the node knows from a leader's snapshot, which waits until the state is set aside.
+    var snapshotDeferredFor: LogIndex?
 
     init(machineName: String, scrubInterval: Duration) {
         self.machineName = machineName
@@ -42,9 +44,8 @@ struct StateAuditor {
         // A rollout waits for the digests of all members.
         let isUrgent = ([own] + others).contains { $0.status.probationFrom != nil && !$0.status.isQuarantined }
         effects.append(.node(.setComparisonsUrgent(isUrgent)))
-        // Without a majority any state may be the only right one, and a member that falls behind may lose its own.
-        let doubted = audit.isUndecided ? audit.decidedAt : nil
-        if let index = status.isQuarantined ? audit[status.node]?.foundAt : doubted, index != lastSetAside {
+        let findings = [audit.finding(against: status.node), snapshotDeferredFor].compactMap { $0 }
+        if let index = findings.max(), index > lastSetAside {
             lastSetAside = index
             settingAside.append(index)
             if settingAside.count == 1 {

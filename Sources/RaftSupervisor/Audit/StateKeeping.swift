@@ -3,12 +3,20 @@ import RaftMembership
 
 /// The procedure of `raftctl verify --keep`, which declares the state of one voter correct (rules H4, H9).
 ///
-/// The leader lifts that voter's quarantine and makes it the leader. The operator then asks the new leader, which has
-/// the others repaired from its state.
+/// The leader compares that state with those which no repair would replace, lifts the voter's quarantine and makes it
+/// the leader. The operator then asks the new leader, which compares again, and has the others repaired from its state.
 struct StateKeeping: Procedure {
-    let node: NodeID
+    private let node: NodeID
+    /// The comparison with the spared members, once it has begun.
+    private var comparison: SparedStates?
 
-    func plan(on view: ClusterView, at time: Supervisor.Time) throws(RaftError) -> [ProcedureStep] {
+    init(node: NodeID) { self.node = node }
+
+    mutating func plan(on view: ClusterView, at time: Supervisor.Time) throws(RaftError) -> [ProcedureStep] {
+        // This comes first, because a difference can cost this node its leadership, and the client would then retry.
+        if try comparison?.isComplete(in: view, at: time.monotonic) == false {
+            return [.pause(.milliseconds(100)), .survey]
+        }
         let leader = view.own.status
         guard leader.role == .leader else { throw leader.notLeaderError }
         guard leader.membership.kind(of: node) == .voter else {
@@ -16,10 +24,23 @@ struct StateKeeping: Procedure {
         }
         let recorded = leader.membership.audit
         let nodes = leader.membership.members.map(\.member.id)
-        guard recorded.isUndecided || nodes.contains(where: recorded.isQuarantined) else {
+        guard comparison != nil || recorded.isUndecided || nodes.contains(where: recorded.isQuarantined) else {
             throw RaftError(.changeRejected, "no states are known to diverge: run raftctl verify first")
         }
-        if recorded.keeps(node, of: leader.membership) { return [.reply(.done)] }
+        let uncompared = comparison == nil ? SparedStates(keeping: node, on: leader) : nil
+        if uncompared == nil, recorded.keeps(node, of: leader.membership) { return [.reply(.done)] }
+        try requireKeepableState(in: view)
+        // A quarantined or halted leader takes no proposal. It hands over, and leaves the comparison to the voter.
+        if let uncompared, !leader.isQuarantined, leader.halt == nil {
+            comparison = uncompared
+            return [.submit(.compare), .survey]
+        }
+        return steps(on: leader, at: time)
+    }
+
+    private func requireKeepableState(in view: ClusterView) throws(RaftError) {
+        let leader = view.own.status
+        let recorded = leader.membership.audit
         if view.reports.contains(where: { $0.status.node == node && $0.status.halt?.cause == .divergence }) {
             throw RaftError(
                 .changeRejected,
@@ -34,8 +55,7 @@ struct StateKeeping: Procedure {
         }
         // The operator may have inspected a state that a snapshot has replaced since. That is harmless among members
         // that agree. And a member that needs a snapshot is no other choice: it cannot lead before this call.
-        let found = recorded.isQuarantined(node) ? recorded[node]?.foundAt : nil
-        let disputed = found ?? (recorded.isUndecided ? recorded.decidedAt : .zero)
+        let disputed = recorded.finding(against: node) ?? .zero
         let originals = view.reports.filter { !$0.isCorrupt && $0.status.lastIndex >= leader.purgedIndex }.map(\.status)
             .filter { $0.copiedAt ?? .zero < disputed && leader.membership.kind(of: $0.node) == .voter }.map(\.node)
         guard originals.isEmpty || originals.contains(node) else {
@@ -44,11 +64,17 @@ struct StateKeeping: Procedure {
                 "a snapshot has replaced the state of node \(node) since the comparison: name the node that has sent "
                     + "it, or restore the cluster from the file diverged-*.backup of node \(node)")
         }
-        let overrule = AuditChange(in: leader.term) { audit, status in audit.overrule(node, at: status.lastIndex.next) }
+    }
+
+    private func steps(on leader: RaftStatus, at time: Supervisor.Time) -> [ProcedureStep] {
+        let recorded = leader.membership.audit
+        let overrule = AuditChange(in: leader.term) { [node] audit, status in
+            audit.overrule(node, at: status.lastIndex.next)
+        }
         guard node == leader.node else {
             return [.changeAudit(overrule), .submit(.transferLeadership(to: node)), .reply(.askNewLeader)]
         }
-        let keep = AuditChange(in: leader.term) { audit, status in
+        let keep = AuditChange(in: leader.term) { [node] audit, status in
             audit.keep(node, of: status.membership, at: status.lastIndex.next, time: time.timeOfDay)
         }
         return [

@@ -22,8 +22,12 @@ struct VerifyCommand: AsyncParsableCommand {
             """,
         example: "raftctl verify --timeout 10m")
 
+    private static let digestTimeout = Duration.seconds(300)
+
     @Option(
-        help: ArgumentHelp("Compare nothing, but repair the diverged states from that of this voter.", valueName: "id"))
+        help: ArgumentHelp(
+            "Repair the diverged states from that of this voter, unless another member differs from it too.",
+            valueName: "id"))
     var keep: UInt64?
 
     @Flag(help: "First clear the warnings about repaired states, and allow another repair of each node.")
@@ -43,13 +47,13 @@ struct VerifyCommand: AsyncParsableCommand {
                 on: endpoints, timeout: min(global.timeout.duration, .seconds(5)))
             if let failure = report.splitBrain { throw failure }
         }
+        if let keep { return try await keepState(of: NodeID(keep)) }
         let client = try global.client()
-        if let keep { return try await keepState(of: NodeID(keep), with: client) }
         if clear {
             try await asking(isChange: true) { () async throws(RaftError) in try await client.clearDivergence() }
         }
         let comparison = try await asking { () async throws(RaftError) in
-            try await client.verify(timeout: global.givenTimeout?.duration ?? .seconds(300))
+            try await client.verify(timeout: global.givenTimeout?.duration ?? Self.digestTimeout)
         }
         await client.close()
         switch global.output {
@@ -59,7 +63,8 @@ struct VerifyCommand: AsyncParsableCommand {
         if let failure = comparison.failure { throw failure }
     }
 
-    private func keepState(of node: NodeID, with client: RaftClient) async throws {
+    private func keepState(of node: NodeID) async throws {
+        let client = try global.client(defaultTimeout: Self.digestTimeout, expectsSlowCalls: true)
         try await asking(isChange: true) { () async throws(RaftError) in try await client.keepState(of: node) }
         await client.close()
         switch global.output {

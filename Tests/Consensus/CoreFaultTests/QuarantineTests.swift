@@ -98,6 +98,68 @@ struct QuarantineTests {
         }
     }
 
+    @Test(
+        "A member that learns of a dispute from a snapshot receives it only when its state is set aside (H4)",
+        arguments: [2, 3] as [UInt64])
+    func disputedCatchUp(id: UInt64) throws {
+        var disputed = membership(sources: [], isUndecided: true)
+        disputed.audit.decidedAt = 1
+        let snapshot = Snapshot(
+            last: TestEngine.id(9, 1), cluster: TestEngine.cluster,
+            configuration: LoggedMembership(id: TestEngine.id(8, 1), membership: disputed), size: 4)
+        let offer = Message.installSnapshot(
+            InstallSnapshot(term: 1, attempt: 1, snapshot: snapshot, offset: 0, bytes: []))
+        var node = try TestEngine(id, log: [1])
+        node.receive(offer, from: 1)
+        #expect(node.engine.snapshots.receiving == nil)
+        #expect(node.engine.snapshots.deferredFor == 1)
+        _ = node.updateCondition { $0.stateSetAsideFor = 1 }
+        node.receive(offer, from: 1)
+        #expect(node.engine.snapshots.receiving != nil)
+    }
+
+    /// Returns a leader of three voters without a majority for any state, whose followers have reported to need a
+    /// snapshot. The transfer to node 2 has begun.
+    private func leaderOfTwoBehind() throws -> TestEngine {
+        var undecided = TestEngine.three
+        undecided.audit.isUndecided = true
+        var leader = try TestEngine.leader(1, undecided, with: [2, 3])
+        leader.step(.applied(through: leader.engine.log.last.index))
+        leader.step(.snapshotRequested(CallID(rawValue: 1), compacts: false))
+        var snapshot = try #require(leader.engine.appliedPosition)
+        snapshot.size = 4
+        leader.step(.snapshotTaken(try #require(leader.engine.snapshots.taking).order, .taken(snapshot)))
+        leader.persist()
+        leader.beat([2, 3], times: 40)
+        leader.engine.peers[2].mode = .snapshot
+        leader.engine.offerSnapshot(to: 1)
+        try #require(leader.engine.transfers.map(\.member.id) == [2])
+        return leader
+    }
+
+    @Test("Without a majority, a transfer that has begun counts towards the quorum until its peer is silent (H4)")
+    func begunTransfer() throws {
+        var leader = try leaderOfTwoBehind()
+        leader.beat([2, 3], times: 40)
+        #expect(leader.engine.transfers.map(\.member.id) == [2])
+        leader.beat([3], times: 40)
+        #expect(leader.engine.transfers.map(\.member.id).contains(3))
+    }
+
+    @Test("Without a majority, a transfer is cancelled when the quorum no longer needs it (H4)")
+    func needlessTransfer() throws {
+        var leader = try leaderOfTwoBehind()
+        let attempt = leader.progress(of: 2).attempt
+        let reply = InstallSnapshotReply(
+            term: leader.engine.term, attempt: attempt, snapshot: leader.engine.transfers[0].snapshot.id,
+            outcome: .wants(0))
+        leader.receive(.installSnapshotReply(reply), from: 2)
+        try #require(leader.engine.transfers[0].isReading)
+        leader.engine.peers[2].mode = .replicate
+        leader.engine.snapshotRead([1, 2, 3, 4], at: 0, for: 2, attempt: attempt)
+        #expect(leader.engine.transfers.isEmpty)
+    }
+
     #if TestBuild
     @Test("A repair that purges the retained entries is noticed (H4)")
     func caught() throws { try check((.purgeInRepair, { try purgedByRepair($0) == .zero })) }

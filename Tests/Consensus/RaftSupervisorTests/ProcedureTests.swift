@@ -120,7 +120,8 @@ struct ProcedureTests {
         original.status.lastIndex = isBehind ? 5 : 6
         original.isCorrupt = isCorrupt
         let view = ClusterView(own: own, others: [original])
-        let steps = try? StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(monotonic: .zero, timeOfDay: 1))
+        var keeping = StateKeeping(node: 1)
+        let steps = try? keeping.plan(on: view, at: Supervisor.Time(monotonic: .zero, timeOfDay: 1))
         #expect((steps != nil) == (isCorrupt || isBehind))
     }
 
@@ -133,7 +134,9 @@ struct ProcedureTests {
         own.status.copiedAt = 6
         original.status.member = Member(id: 2, incarnation: 1)
         let view = ClusterView(own: own, others: [original])
-        #expect(try StateKeeping(node: 1).plan(on: view, at: Supervisor.Time(monotonic: .zero, timeOfDay: 1)).count > 1)
+        var keeping = StateKeeping(node: 1)
+        let steps = try keeping.plan(on: view, at: Supervisor.Time(monotonic: .zero, timeOfDay: 1))
+        #expect(steps.count > 1)
     }
 
     @Test(

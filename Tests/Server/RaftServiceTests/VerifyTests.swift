@@ -322,7 +322,8 @@ struct VerifyTests {
             change(&chosen.status)
             let view = ClusterView(own: own, others: [chosen])
             let error = #expect(throws: RaftError.self) {
-                try StateKeeping(node: 3).plan(on: view, at: .init(monotonic: .zero, timeOfDay: 0))
+                var keeping = StateKeeping(node: 3)
+                return try keeping.plan(on: view, at: .init(monotonic: .zero, timeOfDay: 0))
             }
             #expect(error?.message.contains(reason) == true)
         }

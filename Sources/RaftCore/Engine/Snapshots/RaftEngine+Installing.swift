@@ -41,6 +41,7 @@ extension RaftEngine {
             // Storage first checks that a snapshot of this size fits (rule C18).
             return mustHaltForSnapshot ? acceptChunk(request, from: sender) : skip(snapshot, from: sender)
         }
+        guard !deferUntilStateIsSetAside(snapshot) else { return }
         acceptChunk(request, from: sender)
     }
 

@@ -155,8 +155,9 @@ extension RaftEngine {
             let at = transferIndex(slot), transfers[at].isReading
         else { return }
         leadership.transfers[at].isReading = false
-        guard let bytes, !bytes.isEmpty else {
-            // A newer snapshot has replaced this one. It is offered after the backoff.
+        // A newer snapshot may have replaced this one, and is offered after the backoff. Or the peer's state must now
+        // be preserved, because a split has been found or another voter has returned since the transfer began (H4).
+        guard let bytes, !bytes.isEmpty, !preservesState(of: slot) else {
             leadership.transfers.remove(at: at)
             return
         }

@@ -12,6 +12,8 @@ package struct NodeVitals: Sendable {
     package let isStateCorrupt: Bool
     /// The leader's snapshot that this node receives or installs.
     package let snapshot: RaftStatus.Transfer?
+    /// The last finding for which a leader's snapshot had to wait until the state was set aside (rule H4).
+    package let snapshotDeferredFor: LogIndex?
     /// The reason why this node's last snapshot has failed; nil if it has not.
     package let snapshotFailure: String?
     /// The last entry of the log, by which voters compare candidates (§5.4.1).
@@ -35,6 +37,7 @@ package struct NodeVitals: Sendable {
             let written = installing?.size ?? engine.snapshots.receiving?.written ?? 0
             return RaftStatus.Transfer(index: $0.last.index, bytes: $0.size, acknowledgedBytes: written)
         }
+        snapshotDeferredFor = engine.snapshots.deferredFor
         snapshotFailure = engine.snapshots.failure
         lastEntry = engine.log.last
         connected = host.addresses.connected

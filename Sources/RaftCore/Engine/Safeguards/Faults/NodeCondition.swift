@@ -16,7 +16,7 @@ package struct NodeCondition: Hashable, Sendable {
     var versionObstacle: String?
     /// Whether the state machine names a library. `versionObstacle` then depends on the applied entries (rule C17).
     var hasLibrary = false
-    /// The `foundAt` of the verdict for which the wrong state was set aside, so that it may be replaced (rule H4).
+    /// The entry of the last finding for which the state was set aside, so that it may be replaced (rule H4).
     var stateSetAsideFor = LogIndex.zero
 }
 

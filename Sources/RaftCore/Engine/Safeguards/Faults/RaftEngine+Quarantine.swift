@@ -16,9 +16,22 @@ extension RaftEngine {
     /// The entry that a snapshot must cover to repair this node; nil unless it is ready for that repair.
     var awaitedRepair: LogIndex? {
         guard isQuarantined, let verdict = membership.audit[member.id], verdict.phase == .repairing,
-            copiedAt < verdict.repairFrom, condition.stateSetAsideFor == verdict.foundAt
+            copiedAt < verdict.repairFrom, condition.stateSetAsideFor >= verdict.foundAt
         else { return nil }
         return verdict.repairFrom
+    }
+
+    /// Returns whether a catch-up snapshot must wait, because it would replace a disputed state that is not set aside.
+    ///
+    /// A member that is behind the leader's log learns of the dispute only from that snapshot. The leader retries.
+    mutating func deferUntilStateIsSetAside(_ snapshot: Snapshot) -> Bool {
+        guard log.last.index > .zero, halt == nil, !isStateCorrupt else { return false }
+        let audits = [membership.audit, snapshot.configuration.membership.audit]
+        guard let finding = audits.compactMap({ $0.finding(against: member.id) }).max(),
+            finding > max(copiedAt, condition.stateSetAsideFor)
+        else { return false }
+        snapshots.deferredFor = finding
+        return true
     }
 
     /// The number of entries that this node retains before its snapshot, because it cannot send that; nil for all.
@@ -58,8 +71,23 @@ extension RaftEngine {
     /// own may be the only right one. The cluster must still be able to commit, or no state could be chosen.
     func preservesState(of slot: Int) -> Bool {
         guard membership.audit.isUndecided, quorum.contains(slot), !peers[slot].asksForSnapshot else { return false }
-        // Just after an election, the other voters have yet to prove that they persist entries.
-        return !isAwaitedByQuorum(slot) || now - times.elected < 4 * options.electionTimeout.upperBound
+        // Just after an election, the other voters have yet to answer.
+        return now - times.elected < silenceBeforeReplacing || quorum.isSatisfied { $0 != slot && willStore($0) }
+    }
+
+    /// The time for which a voter may be silent, before the state of another is replaced to make up for it.
+    private var silenceBeforeReplacing: UInt64 { 4 * options.electionTimeout.upperBound }
+
+    /// Returns whether a voter stores entries, or will without a further snapshot transfer.
+    ///
+    /// A transfer that has begun counts, and so does a voter that has yet to prove that it keeps up. Otherwise all
+    /// voters that are behind would lose their states, although one may be enough. A leader that cannot store hands
+    /// over, and leaves the decision to its successor.
+    private func willStore(_ slot: Int) -> Bool {
+        guard slot != ownSlot else { return true }
+        guard peers[slot].mode != .snapshot || transferIndex(slot) != nil else { return false }
+        return !peers[slot].isSuspect && peers[slot].times.wasHeard(within: silenceBeforeReplacing, at: now)
+            && eligibility(of: slot).canStoreDeletions
     }
 
     /// Returns whether this leader may now replace the state of a peer that asks for it.
