@@ -48,8 +48,8 @@ final class ClusterCore: @unchecked Sendable {
     var counts: [String: Int] = [:]
     /// The time at which the autopilot last completed a change.
     var lastAutopilotChange = Instant.origin
-    /// Whether the autopilot has begun a change while a member had lost its data, and still counted as responding.
-    var hasChangedBesideHiddenLoss = false
+    /// The members that had lost their data, but still counted as responding, when the autopilot began a change.
+    var hiddenLosses: [Member] = []
     /// The time at which a process last started or ended.
     private(set) var lastRestart = Instant.origin
     /// The number of the latest build of the program.

@@ -71,6 +71,10 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
 
     /// The answer to `/readyz`.
     var readiness: RaftProbe { probes.readiness(asVoter: false, on: host, at: now) }
+    /// The answer to `/readyz?voter`.
+    var voterReadiness: RaftProbe { probes.readiness(asVoter: true, on: host, at: now) }
+    /// Whether the gateway accepts clients; nil if the process has none.
+    var isGatewayOpen: Bool? { gateway?.isOpen }
 
     /// Submits an operator's call. It gets no answer if the process exits.
     func call(_ call: Supervisor.Call, completion: @escaping (Answer) -> Void = { _ in }) {
@@ -141,7 +145,11 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
             guard gateway?.record(view, at: now) == true else { return }
             host.gateways[Self.gatewayName] = gateway?.isOpen
             post(.hostChanged(host))
-        case .setStateAside: later { $0.post(.stateSetAside) }
+        case .setStateAside(let finding):
+            later { runner in
+                runner.process.watch?.setAsideFor = finding
+                runner.post(.stateSetAside)
+            }
         case .discover(let known, let requester): discover(reusing: known, for: requester)
         case .publishFindings(let findings): joinableCluster = findings.result.joinableCluster
         case .requireCommand(let index, let id):

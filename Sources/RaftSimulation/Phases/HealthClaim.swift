@@ -8,6 +8,10 @@ struct HealthClaim {
     let assessment: Assessment
     /// Whether `/readyz` passes.
     let isReady: Bool
+    /// Whether `/readyz?voter` passes.
+    let isReadyAsVoter: Bool
+    /// Whether its gateway accepts clients; nil if it has none.
+    let isGatewayOpen: Bool?
     let isOnProbation: Bool
 
     /// Reads the status of a node; nil unless it could answer.
@@ -18,6 +22,8 @@ struct HealthClaim {
         standing = status.standing
         assessment = status.assessment
         isReady = node.process?.supervisor?.readiness.isPassing == true
+        isReadyAsVoter = node.process?.supervisor?.voterReadiness.isPassing == true
+        isGatewayOpen = node.process?.supervisor?.isGatewayOpen
         isOnProbation = status.probationFrom != nil
     }
 

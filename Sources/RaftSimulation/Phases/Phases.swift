@@ -12,7 +12,7 @@ enum Phase {
     case recovery
 }
 
-/// The reasons why a phase may miss its deadline. Each is a documented limit of the node.
+/// The reasons why a phase may miss its deadline or its goal. Each is a documented limit of the node.
 package enum PhaseException: String, CaseIterable, Sendable {
     /// More data was destroyed than the cluster tolerates (rule Q1).
     case lostQuorum
@@ -26,9 +26,13 @@ package enum PhaseException: String, CaseIterable, Sendable {
     case lateChange
     /// The autopilot has counted on a member that had lost its data, before a leader could know of that (rule Q1).
     case hiddenLoss
-    /// Only a minority with diverged or corrupt states has the end of the log, and has compacted the entries that the
-    /// others lack. No correct state can be brought up to date (rules C18, H4).
+    /// No correct state can be brought up to date. Either only a minority with quarantined or corrupt states has the end
+    /// of the log, and has compacted the entries that the others lack. Or the alarm stands and writes succeed, but each
+    /// correct state has been destroyed, or has fallen behind the leader's log (rules C18, H4).
     case lostState
+    /// All members end with a diverged state, because the last correct one was gone before an alarm could come. The
+    /// cluster must recover all the same (rule H4).
+    case unnoticedDivergence
 }
 
 /// Phases 2 and 3 of a run, which require progress and test the claims about health (rules H1 to H3).
@@ -45,6 +49,7 @@ final class Phases {
     private let read: HealthProbe.Attempt
     private var random: SeededRandom
     private let simulatedOperator: SimulatedOperator
+    private var surfaces: SurfaceOracle
 
     private var start = Instant.origin
     /// The entries that the slowest member lacked at the start of the phase.
@@ -63,6 +68,8 @@ final class Phases {
     private var voterSets: (sets: Set<[NodeID]>, since: Instant) = ([], .origin)
     /// The last time at which a member did not claim that the cluster is healthy.
     private var lastUnhealthy = Instant.origin
+    /// The last time at which the cluster lacked nothing but a correct state.
+    private var lastAwaitedRestore: Instant?
 
     private var world: World { core.world }
     private var properties: SafetyProperties { core.properties }
@@ -91,6 +98,7 @@ final class Phases {
         read = cluster.read
         random = SeededRandom(seed: cluster.core.seed, of: .phases)
         simulatedOperator = SimulatedOperator(of: cluster.core)
+        surfaces = SurfaceOracle(of: cluster.core)
     }
 
     /// Runs both phases at the end of a script.
@@ -231,12 +239,22 @@ final class Phases {
         requiredRest = (core.options.autopilot?.stabilization ?? .zero).nanoseconds * 5
         lastUnhealthy = world.now
         guard try wait(), try testEveryMember() else { return false }
+        try requireCorrectStates()
         for node in members {
             core.checkTotals(of: node, isIdle: true)
         }
         if let violation = world.violation { throw violation }
         world.coverage.add(.healthKept)
         return true
+    }
+
+    /// Checks that the equal states of a healthy cluster are the correct ones (rule H4).
+    private func requireCorrectStates() throws(Violation) {
+        guard members.contains(where: hasDiverged) else { return }
+        guard !properties.divergence.wasAlarmInTime else {
+            throw violation("H4", "the alarm has come in time, but all members end with a wrong state, and are healthy")
+        }
+        excuse("all members have a wrong state", as: .unnoticedDivergence)
     }
 
     /// Lets each voter lead, and each member write and read under it. What an earlier term has left behind shows only
@@ -291,20 +309,32 @@ final class Phases {
         while let (rule, what) = pending() {
             guard world.now < deadline else {
                 guard let exception = unrecoverable() else { throw violation(rule, what) }
-                world.trace.record(world.now, .fault("\(what), which \(exception) excuses"))
-                core.counts[exception.rawValue, default: 0] += 1
+                excuse(what, as: exception)
                 return false
             }
             for probe in probes { probe.retry(at: world.now) }
-            if core.phase == .recovery { simulatedOperator.followStatus(of: leader) }
+            if core.phase == .recovery {
+                simulatedOperator.followStatus(of: leader)
+                lastAwaitedRestore = awaitsRestore ? world.now : lastAwaitedRestore
+            }
             try pass()
         }
         return true
     }
 
+    private func excuse(_ what: String, as exception: PhaseException) {
+        world.trace.record(world.now, .fault("\(what), which \(exception) excuses"))
+        core.counts[exception.rawValue, default: 0] += 1
+    }
+
     private func pass() throws(Violation) {
         if core.phase == .liveness { properties.recordFault(lasting: healthLimit) }
         try world.run(for: Self.step)
+        let configurations = configurations
+        let claims = members.compactMap { HealthClaim(of: $0, at: world.now) }
+        if let what = surfaces.review(claims, in: configurations, limit: healthLimit + Self.surveyTime) {
+            throw violation("H6", what)
+        }
         let sets = Set(configurations.map(\.voters))
         if sets != voterSets.sets {
             voterSets = (sets, world.now)
@@ -339,10 +369,11 @@ final class Phases {
         guard world.now - lastUnhealthy >= (core.options.has(.claims) ? 2 * healthDeadline : 3_000_000_000) else {
             return ("H3", "not all members keep claiming that the cluster is healthy")
         }
-        if let node = members.first(where: { $0.process?.supervisor?.readiness.isPassing != true }) {
-            return (
-                "H6", "member \(node.id) does not become ready: \(node.process?.supervisor?.readiness.reason ?? "")"
-            )
+        for node in members {
+            let supervisor = node.process?.supervisor
+            let probe = configurations[0].isVoter(node.id) ? supervisor?.voterReadiness : supervisor?.readiness
+            guard probe?.isPassing != true else { continue }
+            return ("H6", "member \(node.id) does not become ready: \(probe?.reason ?? "")")
         }
         return core.pendingWork(of: members).map { ("P4", $0) }
     }
@@ -353,9 +384,13 @@ final class Phases {
     private func unrecoverable() -> PhaseException? {
         let membership = configurations[0]
         if core.allowsAnyLoss, !properties.isQuorum(of: membership, properties.isIntact) { return .lostQuorum }
-        let areIntact = configurations.allSatisfy { properties.isQuorum(of: $0, properties.isIntact) }
-        if core.hasChangedBesideHiddenLoss, !areIntact { return .hiddenLoss }
-        if isStateLost { return .lostState }
+        // These two explain an outage, and nothing that a cluster which takes writes still lacks.
+        if !probes.allSatisfy(\.hasSucceeded) || !claims.contains(where: \.assessment.isWritable) {
+            if isQuorumLostByHiddenLoss { return .hiddenLoss }
+            if isStateLost { return .lostState }
+        }
+        // At any one moment, a member may have yet to apply the last pulse.
+        if lastAwaitedRestore.map({ world.now - $0 < healthDeadline }) == true { return .lostState }
         guard core.phase == .liveness else { return nil }
         // The plan keeps a quorum of intact disks, but one of them may hold a diverged state.
         let isCorrect = { (member: Member) in
@@ -381,17 +416,34 @@ final class Phases {
         return isOutgrown ? .outgrownDisk : nil
     }
 
+    /// Whether no intact quorum is left, but would be with the members on which the autopilot has wrongly counted.
+    private var isQuorumLostByHiddenLoss: Bool {
+        let configurations = configurations
+        let wasCounted = { (member: Member) in
+            self.properties.isIntact(member) || self.core.hiddenLosses.contains(member)
+        }
+        return !configurations.allSatisfy { properties.isQuorum(of: $0, properties.isIntact) }
+            && configurations.allSatisfy { properties.isQuorum(of: $0, wasCounted) }
+    }
+
+    /// Whether the correct members need a snapshot, which none of those with the end of the log may send.
     private var isStateLost: Bool {
         let holders = members.filter { $0.corruption == nil && $0.disk.image.last.index >= properties.lastCommitted }
-        let correct = members.filter { node in
-            node.member.map(properties.isIntact) == true && !hasDiverged(node)
-                && node.disk.database.committed.corruption == nil
-        }
         let working = holders.filter { $0.disk.database.committed.corruption == nil }
-        guard let base = holders.map(\.disk.image.base.index).min(), !isQuorum(working, of: configurations[0]) else {
-            return false
-        }
+        guard let base = holders.map(\.disk.image.base.index).min(), !isQuorum(working, of: configurations[0]),
+            working.allSatisfy({ $0.disk.image.membership?.audit.isQuarantined($0.id) == true })
+        else { return false }
+        let correct = properties.correctMembers
         return !correct.isEmpty && correct.allSatisfy { $0.disk.image.last.index < base }
+    }
+
+    /// Whether only a restore could bring a correct state back, while the cluster works and raises the alarm.
+    private var awaitsRestore: Bool {
+        guard let leader, properties.needsRestore(under: leader), probes.allSatisfy(\.hasSucceeded),
+            !claims.contains(where: \.assessment.isHealthy)
+        else { return false }
+        let reachable = members.filter { $0.disk.image.last.index > leader.disk.image.base.index && hasDiverged($0) }
+        return reachable.allSatisfy { core.unfinishedRepair(of: $0, isMember: true) == nil }
     }
 
     private var hasCoreQuorum: Bool { configurations.allSatisfy { isQuorum(nodes.filter(\.isInCore), of: $0) } }

@@ -4,7 +4,8 @@ import RaftSupervisor
 
 /// The operator of phase 3, who asks the leader for the status, and does what its `Diagnosis` advises.
 ///
-/// By inspection, it knows which states are correct.
+/// By inspection, it knows which states are correct. After an alarm that has come in time it settles for no other: it
+/// would restore the cluster from a backup, which is not simulated, so the alarm stays.
 final class SimulatedOperator {
     /// The time between two looks at the status, in nanoseconds.
     private static let interval: UInt64 = 2_000_000_000
@@ -60,14 +61,14 @@ final class SimulatedOperator {
             comparisons = 0
         }
         let problem = (diverged.isEmpty ? diagnosis.problems : diverged).first { $0.remedy != nil }
-        guard let problem, let remedy = problem.remedy else { return }
+        guard let problem, let remedy = problem.remedy, !core.properties.needsRestore(under: leader) else { return }
         core.world.trace.record(core.world.now, .fault("the operator is told: \(problem.message): \(problem.advice)"))
         switch remedy {
         case .compare: leader.process?.raft?.beginComparison(isScrub: false)
         case .chooseState:
             comparisons += 1
             if comparisons > 3 {
-                choose(among: diagnosis.members)
+                choose(among: diagnosis.members, under: leader)
             } else {
                 leader.process?.raft?.beginComparison(isScrub: false)
             }
@@ -79,9 +80,10 @@ final class SimulatedOperator {
         }
     }
 
-    /// Chooses a voter, if possible one with a correct state.
-    private func choose(among members: [Diagnosis.Row]) {
-        let voters = members.filter(\.votes).map { core.nodes[$0.id.simulatedIndex] }
+    /// Chooses a voter with a correct state, or any if the alarm has come too late for that.
+    private func choose(among members: [Diagnosis.Row], under leader: SimulatedNode) {
+        let correct = core.properties.divergence.wasAlarmInTime ? core.properties.correctVoters(under: leader) : []
+        let voters = correct.isEmpty ? members.filter(\.votes).map { core.nodes[$0.id.simulatedIndex] } : correct
         if voters.allSatisfy({ rejected.contains($0.id) }) {
             rejected = []
         }

@@ -10,6 +10,10 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     /// The entry that the state machine has reached, until a command of it is applied.
     private var current: LogIndex?
     private var replay: EngineReplay?
+    /// The position of the last snapshot that the node has installed; nil before the first step.
+    private var copiedAt: LogIndex?
+    /// The last finding for which the process has set its state aside.
+    var setAsideFor = LogIndex.zero
 
     private init(process: SimulatedProcess) { self.process = process }
 
@@ -31,6 +35,10 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         let node = process.node
         if node.disk.image.hardState?.member != engine.member, node.disk.isFormer(engine.member) { return }
         let led = node.seen.role == .leader
+        if let copiedAt, engine.copiedAt > copiedAt {
+            process.cluster.properties.checkReplacement(engine, on: node, copiedAt: copiedAt, setAsideFor: setAsideFor)
+        }
+        copiedAt = engine.copiedAt
         process.cluster.properties.stepped(engine, input, of: node)
         guard engine.role == .leader, !led else { return }
         process.cluster.beganToLead(node)

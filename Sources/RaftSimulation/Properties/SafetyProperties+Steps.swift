@@ -7,6 +7,8 @@ extension SafetyProperties {
         if let broken = engine.brokenInvariant() { fail("invariant", "node \(node.id): \(broken)") }
         let seen = node.seen
         checkQuarantine(engine, on: node)
+        checkUndecidedTransfers(engine, on: node)
+        reviewAlarm()
         checkTerm(engine, after: input, since: seen, on: node)
         checkConfiguration(engine, since: seen, on: node)
         if engine.role == .leader, seen.role != .leader || seen.term != engine.term { checkLeader(engine, on: node) }
@@ -176,9 +178,10 @@ extension SafetyProperties {
     private func checkTransfers(_ engine: RaftEngine, since before: LogID, on node: SimulatedNode) {
         guard engine.role == .leader, !engine.logSpace.isFull else { return }
         for (peer, offer) in offers where offer.leader == engine.member && offer.term == engine.term {
-            // The record of an abort stays until the peer has caught up, also during the next transfer.
+            // The record of an abort stays until the peer has caught up, also during the next transfer. None is kept of
+            // a transfer that was cancelled to preserve the peer's state (rule H4).
             let isAborted =
-                engine.abortedTransfers(to: peer.id) != nil
+                (engine.abortedTransfers(to: peer.id) != nil || engine.membership.audit.isUndecided)
                 && !engine.transfers.contains { $0.member == peer && $0.snapshot.last.index == offer.last }
             guard engine.membership.slot(of: peer) != nil, before.index <= offer.last,
                 engine.log.base.index > offer.last, !isAborted,

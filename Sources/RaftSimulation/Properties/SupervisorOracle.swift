@@ -13,6 +13,8 @@ struct SupervisorOracle {
     private var keptThrough: LogIndex?
     /// Whether a part of the node was made to hang at the last probe of its liveness.
     private var wasHung = false
+    /// The number of periodic surveys in a row that have shown this leader a split, while it claimed health.
+    private var ignoredSplits = 0
 
     private var core: ClusterCore { process.cluster }
     private var node: SimulatedNode { process.node }
@@ -35,6 +37,9 @@ struct SupervisorOracle {
         }
         for case .node(.proposeAudit(let audit, let previous)) in effects {
             checkChoice(audit, after: previous)
+        }
+        for case .surveyed(let view, isPeriodic: true) in effects where core.properties.divergence.victim != nil {
+            checkAlarm(on: view)
         }
     }
 
@@ -60,6 +65,21 @@ struct SupervisorOracle {
             if !before.isQuarantined(verdict.node) { core.world.coverage.add(.quarantineBegun) }
             if verdict.phase == .repairing { core.world.coverage.add(.repairBegun) }
         }
+    }
+
+    /// Checks that a leader raises the alarm that it can raise: it has different digests, and can commit.
+    private mutating func checkAlarm(on view: ClusterView) {
+        let own = view.own.status
+        let comparable = view.reports.filter {
+            $0.status.library == own.library && own.membership.slot(of: $0.status.member) != nil
+        }
+        let digests = comparable.flatMap(\.digests).filter {
+            $0.index > own.membership.audit.decidedAt && $0.isReproducible == true
+        }
+        let isSplit = digests.contains { one in digests.contains { $0.index == one.index && $0.digest != one.digest } }
+        ignoredSplits = isSplit && own.role == .leader && own.assessment.isHealthy ? ignoredSplits + 1 : 0
+        guard ignoredSplits > 5 else { return }
+        core.world.fail("H4", "leader \(node.id) has different digests, but keeps calling the cluster healthy")
     }
 
     /// Checks that a state which an operator has chosen survives a power failure, before any other is replaced by it.
@@ -97,13 +117,14 @@ struct SupervisorOracle {
     private mutating func checkAutopilot(on view: LeaderView, _ effects: [Supervisor.Effect]) {
         guard let options = core.options.autopilot, let engine = process.driver?.engine else { return }
         let oracle = AutopilotOracle(view, options)
+        core.hiddenLosses.removeAll(where: core.properties.isIntact)
         for case .node(.submit(.change(let change, _), _)) in effects {
             self.change = change
             due = (nil, .zero)
             if let problem = oracle.problem(with: change.changes, in: engine) {
                 core.world.fail("M13", "\(problem): \(change.reason)")
             }
-            core.hasChangedBesideHiddenLoss = core.hasChangedBesideHiddenLoss || hidesLoss(view)
+            core.hiddenLosses += hiddenLosses(in: view)
             return
         }
         // The autopilot samples its timers, so each of these may take one decision longer.
@@ -114,9 +135,9 @@ struct SupervisorOracle {
         core.world.fail("M13", "the autopilot does not \(overdue)")
     }
 
-    /// Returns whether a member has lost its data since its last reply, which no leader can know (rule Q1).
-    private func hidesLoss(_ view: LeaderView) -> Bool {
-        view.peers.contains { $0.responds && process.properties?.isIntact($0.member) == false }
+    /// Returns the members that have lost their data since their last replies, which no leader can know (rule Q1).
+    private func hiddenLosses(in view: LeaderView) -> [Member] {
+        view.peers.filter { $0.responds && process.properties?.isIntact($0.member) == false }.map(\.member)
     }
 
     private func countChange() {

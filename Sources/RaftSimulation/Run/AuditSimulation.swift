@@ -77,11 +77,17 @@ package class AuditSimulation {
     /// Stops a follower until the others have compacted the entries that it needs.
     func leaveBehind(otherThan victim: SimulatedNode) throws -> SimulatedNode {
         let node = random.pick(members.filter { $0 !== victim && !$0.isLeader })
-        core.crash(node)
-        try wait(otherwise: "the log is not compacted") {
-            members.allSatisfy { $0 === node || $0.disk.image.base.index > node.disk.image.last.index }
-        }
+        try leaveBehind([node])
         return node
+    }
+
+    /// Stops members until the others have compacted the entries that they need.
+    func leaveBehind(_ nodes: [SimulatedNode]) throws {
+        for node in nodes { core.crash(node) }
+        let others = members.filter { member in !nodes.contains { $0 === member } }
+        try wait(otherwise: "the log is not compacted") {
+            others.allSatisfy { other in nodes.allSatisfy { other.disk.image.base.index > $0.disk.image.last.index } }
+        }
     }
 
     /// Causes faults for a few seconds, half of them on the victim.

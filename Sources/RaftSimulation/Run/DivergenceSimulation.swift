@@ -15,19 +15,26 @@ package final class DivergenceSimulation: AuditSimulation {
         case heldForRepetition
         /// The leader has passed its wrong state on before the comparison, and an operator keeps the right one.
         case keptByOperator
+        /// An operator chooses a state that has diverged since the last comparison.
+        case staleChoice
+        /// Two voters fall behind while no state has a majority, and the quorum needs one of them.
+        case twoLeftBehind
     }
 
     private let outcome: Outcome
 
-    /// - Parameter options: The options of every node.
-    package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
+    /// - Parameters:
+    ///   - options: The options of every node.
+    ///   - story: The story to play; nil lets the seed choose.
+    package init(seed: UInt64, options: RaftOptions, story: Outcome? = nil, trace: ((String) -> Void)? = nil) throws {
         var random = SeededRandom(seed: seed, of: .administrator, 1)
-        let outcome = random.pick(Outcome.allCases)
+        let outcome = story ?? random.pick(Outcome.allCases)
         self.outcome = outcome
         var layout = ClusterOptions()
-        layout.nodes = [.followerRepaired, .leaderRepaired].contains(outcome) ? random.pick([3, 5]) : 3
+        let isPlainRepair = [.followerRepaired, .leaderRepaired].contains(outcome)
+        layout.nodes = isPlainRepair ? random.pick([3, 5]) : [.staleChoice, .twoLeftBehind].contains(outcome) ? 5 : 3
         layout.raft = options
-        if layout.nodes == 5, random.pick([true, false]) {
+        if isPlainRepair, layout.nodes == 5, random.pick([true, false]) {
             // A spare then takes the vote of the quarantined member, which must be repaired all the same (rule M13).
             layout.learners = 2
             layout.enableAutopilot(voters: 3...3, deadAfter: .seconds(300))
@@ -53,6 +60,7 @@ package final class DivergenceSimulation: AuditSimulation {
         let victim = random.pick(members.filter { ($0 === cluster.leader) == leads })
         try diverge(victim)
         guard outcome != .keptByOperator else { return try spreadDivergedState(from: victim) }
+        guard outcome != .twoLeftBehind else { return try leaveTwoBehind(besides: victim) }
         try compare(otherwise: "no quarantine begins") { audit.isQuarantined(victim.id) }
         switch outcome {
         case .repairedAfterWipe:
@@ -61,12 +69,13 @@ package final class DivergenceSimulation: AuditSimulation {
             try wait(otherwise: "the new incarnation does not vote") {
                 victim.member.map { membership.isVoter($0) } ?? false
             }
-        case .heldForRepetition:
+        case .heldForRepetition, .staleChoice:
             try wait(otherwise: "the first repair does not end") { !audit.isQuarantined(victim.id) }
             try cluster.run(for: Self.second)
             try diverge(victim)
             try compare(otherwise: "no second quarantine begins") { audit.isQuarantined(victim.id) }
             try hold(victim)
+            guard outcome != .staleChoice else { return try chooseDivergedState(besides: victim) }
             guard random.chance(500) else { return try leadInQuarantine(victim) }
             try call(.clearDivergence)
             try compare(otherwise: "the repair does not begin") { audit[victim.id]?.phase != .held }
@@ -122,6 +131,46 @@ package final class DivergenceSimulation: AuditSimulation {
         try cluster.run(for: 2 * Self.second)
         try require(behind.process?.driver?.engine.copiedAt == copiedAt, "a state that may be right is replaced")
 
+        try call(.keepState(of: right.id))
+        try disturb(victim)
+    }
+
+    /// Checks that an operator is not told that a state is kept, if the members outside quarantine would outvote it.
+    private func chooseDivergedState(besides victim: SimulatedNode) throws {
+        let chosen = random.pick(members.filter { $0 !== victim })
+        try diverge(chosen)
+        let answer = try cluster.callLeader(.keepState(of: chosen.id))
+        guard case .failure(let error) = answer, error.code == .changeRejected else {
+            return try require(false, "the state of node \(chosen.id) is kept, but differs from the spared ones")
+        }
+        try wait(otherwise: "the chosen state is not quarantined") { audit[chosen.id] != nil }
+        try call(.clearDivergence)
+        try compare(otherwise: "the repair does not begin") { audit[victim.id]?.phase != .held }
+        try disturb(victim)
+    }
+
+    /// Checks that only one state is replaced if that gives the leader a quorum, while no state has a majority.
+    private func leaveTwoBehind(besides victim: SimulatedNode) throws {
+        let behind = Array(members.filter { $0 !== victim && !$0.isLeader }.prefix(2))
+        let right = random.pick(members.filter { node in node !== victim && !behind.contains { $0 === node } })
+        func copies() -> [LogIndex] { behind.map { $0.disk.image.snapshot?.copiedAt ?? .zero } }
+        // As copies, these two have no voice.
+        try leaveBehind(behind)
+        for node in behind { core.start(node) }
+        try wait(otherwise: "no snapshot is installed") { !copies().contains(.zero) }
+        try compare(otherwise: "nothing is reported") { audit.isUndecided }
+
+        try leaveBehind(behind)
+        let before = copies()
+        for node in behind { core.start(node) }
+        core.crash(victim)
+        try cluster.run(for: Self.second)
+        let committed = core.properties.lastCommitted
+        try wait(otherwise: "the quorum does not return") { core.properties.lastCommitted > committed }
+        try cluster.run(for: 5 * Self.second)
+        try require(zip(before, copies()).count { $0 != $1 } == 1, "more states are replaced than the quorum needs")
+
+        core.start(victim)
         try call(.keepState(of: right.id))
         try disturb(victim)
     }
