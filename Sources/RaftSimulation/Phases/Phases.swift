@@ -26,9 +26,9 @@ package enum PhaseException: String, CaseIterable, Sendable {
     case lateChange
     /// The autopilot has counted on a member that had lost its data, before a leader could know of that (rule Q1).
     case hiddenLoss
-    /// No correct state can be brought up to date. Either only a minority with quarantined or corrupt states has the end
-    /// of the log, and has compacted the entries that the others lack. Or the alarm stands and writes succeed, but each
-    /// correct state has been destroyed, or has fallen behind the leader's log (rules C18, H4).
+    /// No correct state can be brought up to date. Either only a minority with quarantined or corrupt states has the
+    /// end of the log, and has compacted the entries that the others lack. Or the alarm stands and writes succeed, but
+    /// each correct state has been destroyed, or has fallen behind the leader's log (rules C18, H4).
     case lostState
     /// All members end with a diverged state, because the last correct one was gone before an alarm could come. The
     /// cluster must recover all the same (rule H4).

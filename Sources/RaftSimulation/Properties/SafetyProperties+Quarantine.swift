@@ -144,7 +144,7 @@ extension SafetyProperties {
         guard let finding = engine.membership.audit.finding(against: node.id), finding > copiedAt, isReadable,
             isRepair || engine.halt == nil, setAsideFor <= copiedAt
         else { return }
-        fail("H4", "the state of node \(node.id) is disputed since entry \(finding), but is replaced without a copy")
+        fail("H10", "the state of node \(node.id) is disputed since entry \(finding), but is replaced without a copy")
     }
 
     // MARK: Steps

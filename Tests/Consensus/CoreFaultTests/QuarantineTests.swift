@@ -19,7 +19,7 @@ struct QuarantineTests {
         return membership
     }
 
-    @Test("A member knows its verdict at startup, and asks for its repair once its state is set aside (H4)")
+    @Test("A member knows its verdict at startup, and asks for its repair once its state is set aside (H4, H10)")
     func request() throws {
         var node = try TestEngine(3, membership(sources: [1]))
         #expect(!node.engine.eligibility.acceptsCommands)
@@ -99,7 +99,7 @@ struct QuarantineTests {
     }
 
     @Test(
-        "A member that learns of a dispute from a snapshot receives it only when its state is set aside (H4)",
+        "A member that learns of a dispute from a snapshot receives it only when its state is set aside (H10)",
         arguments: [2, 3] as [UInt64])
     func disputedCatchUp(id: UInt64) throws {
         var disputed = membership(sources: [], isUndecided: true)

@@ -33,7 +33,7 @@ package struct SnapshotState: Hashable, Sendable {
     var corruptionFoundAt: LogIndex?
     /// The entry that a snapshot must cover, so that the halted state machine can continue after it.
     var neededThrough: LogIndex?
-    /// The last finding for which a leader's snapshot had to wait until the state was set aside (rule H4).
+    /// The last finding for which a leader's snapshot had to wait until the state was set aside (rule H10).
     var deferredFor: LogIndex?
     var calls: [Call] = []
     /// The write that records the newest snapshot, while it is pending.

@@ -12,7 +12,7 @@ package struct NodeVitals: Sendable {
     package let isStateCorrupt: Bool
     /// The leader's snapshot that this node receives or installs.
     package let snapshot: RaftStatus.Transfer?
-    /// The last finding for which a leader's snapshot had to wait until the state was set aside (rule H4).
+    /// The last finding for which a leader's snapshot had to wait until the state was set aside (rule H10).
     package let snapshotDeferredFor: LogIndex?
     /// The reason why this node's last snapshot has failed; nil if it has not.
     package let snapshotFailure: String?

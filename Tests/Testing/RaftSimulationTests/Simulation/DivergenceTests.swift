@@ -18,7 +18,7 @@ struct DivergenceTests {
         _ = try DivergenceSimulation(seed: 1, options: RaftOptions(), story: .staleChoice).run()
     }
 
-    @Test("Without a majority, one of two voters that are behind loses its state, and saves it first (H4)", .slow)
+    @Test("Without a majority, one of two lagging voters loses its state, and saves it first (H4, H10)", .slow)
     func twoLeftBehind() throws {
         _ = try DivergenceSimulation(seed: 1, options: RaftOptions(), story: .twoLeftBehind).run()
     }
