@@ -14,8 +14,9 @@ final class DiskGauge: Sendable {
     /// The number of files that are counted at most. A data directory has about ten.
     private static let maximumFiles = 1000
 
+    /// The thread, which also takes other work that waits for this disk.
+    let worker = WorkerThread(name: "raft-disk-usage")
     private let path: String
-    private let worker = WorkerThread(name: "raft-disk-usage")
     private let state = Mutex(State())
 
     init(directory: String) { path = directory }

@@ -336,7 +336,7 @@ package final class SupervisorRunner: Sendable {
             }
             guard isPeriodic else { return }
             disk?.measure()
-            if let status = archive.status { archiverFile?.save(status) }
+            if let disk, let status = archive.status { archiverFile?.save(status, on: disk.worker) }
             shared.withLock { $0.observer }?(view)
         case .setStateAside(let index):
             Task { [raft, weak self] in

@@ -16,8 +16,6 @@ final class ArchiverFile: Sendable {
     }
 
     private let path: String
-    /// The disk may hang, and the supervisor's thread must report that.
-    private let worker = WorkerThread(name: "raft-archiver")
     private let state: Mutex<State>
 
     /// Reads the file, if there is one.
@@ -33,7 +31,8 @@ final class ArchiverFile: Sendable {
     /// Starts to write the file, if the archiver is new to it, or has been retired or resumed.
     ///
     /// Call it periodically: that retries a write that has failed, or that had to yield to an earlier one.
-    func save(_ latest: ArchiverStatus) {
+    /// - Parameter worker: A thread that may block, as the supervisor's must not: it has to report a hung disk.
+    func save(_ latest: ArchiverStatus, on worker: WorkerThread) {
         // Positions and failures would be out of date at the next start.
         var report = ReportArchive(cluster: latest.report.cluster)
         report.isRetired = latest.report.isRetired
