@@ -1,4 +1,3 @@
-import RaftSQLite
 import TestHelpers
 import Testing
 
@@ -18,7 +17,7 @@ extension RealProcesses {
         #if SQLite
         /// The releases whose data was written with the SQLite of this build.
         static let replayable = KeptData.releases.filter {
-            (try? KeptOutcomes.read("sql-limits", of: $0))?.library == SQLiteMachine(at: "unopened").library
+            (try? KeptOutcomes.read("sql-limits", of: $0))?.hasSameLibrary ?? true
         }
         static let needsLibrary: ConditionTrait = .enabled(
             if: !replayable.isEmpty, "only the SQLite that has applied an entry can apply it again (C17)")

@@ -3,6 +3,7 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import RaftSQLite
 import Testing
 
 /// The answers and outputs that a release gave when it wrote its kept data. All values are texts of JSON.
@@ -27,11 +28,19 @@ struct KeptOutcomes: Decodable {
         let serial: UInt64
     }
 
-    /// The library that has applied the entries, and that alone can apply them again (rule C17).
-    let library: String?
+    private let library: String?
     private let digest: String
     private let answers: [Answer]
     private let retries: [Retry]
+
+    /// Whether this build has the library that has applied the entries, which alone can apply them again (rule C17).
+    var hasSameLibrary: Bool {
+        #if SQLite
+        return library == nil || library == SQLiteMachine(at: "unopened").library
+        #else
+        return library == nil
+        #endif
+    }
 
     static func read(_ name: String, of release: String) throws -> KeptOutcomes {
         let file = URL(filePath: "\(KeptData.folder)/\(release)/\(name).json")
@@ -53,8 +62,9 @@ struct KeptOutcomes: Decodable {
             #expect(output == retry.output, "\(retry.command)")
         }
         await client.close()
-        // These come after the retries, to show that none was applied again.
-        for expected in outcomes.answers {
+        // These come after the retries, to show that none was applied again. Another SQLite answers differently, for
+        // example `quote` of infinity, so only the digest shows its rows.
+        for expected in outcomes.answers where outcomes.hasSameLibrary {
             let answer = try await kept.ask("query", expected.query)
             #expect(answer == expected.answer, "\(expected.query)")
         }
