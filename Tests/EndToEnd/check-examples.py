@@ -28,8 +28,7 @@ def target(folder: pathlib.Path, products: set[str]) -> str:
     kind = "executableTarget" if "@main" in text or folder / "main.swift" in files else "target"
     imported = sorted(products.intersection(re.findall(r"(?m)^import (\w+)", text)))
     dependencies = ", ".join(f'.product(name: "{name}", package: "swift-raft")' for name in imported)
-    # The names of targets must differ from those of today's examples.
-    return (f'package.targets.append(.{kind}(name: "Released{folder.name}", dependencies: [{dependencies}], '
+    return (f'package.targets.append(.{kind}(name: "{folder.name}", dependencies: [{dependencies}], '
             f'path: "{folder.name}", swiftSettings: {json.dumps(TRAITS)}.map {{ .define($0) }}))\n')
 
 
@@ -47,7 +46,8 @@ def make_package(release: pathlib.Path) -> pathlib.Path:
     require(count == 1, otherwise=f"cannot find the dependency on swift-raft in {package}/Package.swift")
     products = set(re.findall(r'\.library\(name: "(\w+)"', (release / "Package.swift").read_text()))
     for folder in sorted(set(examples.iterdir()) - {package}):
-        manifest += target(folder.rename(package / folder.name), products)
+        # The prefix sets the targets apart from today's, and SwiftPM would take each file in `Snippets` for a program.
+        manifest += target(folder.rename(package / f"Released{folder.name}"), products)
     (package / "Package.swift").write_text(manifest)
     return package
 
