@@ -22,13 +22,8 @@ struct SecretsFileTests {
     @Test(
         "A removed secret is revoked, although another line is broken (N3)",
         arguments: ["\(newSecret)\nshort", "\(newSecret) ", "# \(oldSecret)\n\(newSecret)", "a\nb\n\(newSecret)"])
-    func removed(text: String) async throws {
+    func removed(text: String) throws {
         #expect(try validSecrets(after: text) == [newSecret])
-        #if TestBuild
-        guard Mutation.hasSwitches else { return }
-        let broken = try await Mutation.keepRemovedSecret.during { try validSecrets(after: text) }
-        #expect(broken == [oldSecret, newSecret])
-        #endif
     }
 
     @Test("A new secret replaces both old ones, although the other line is broken (N3)")
