@@ -126,7 +126,7 @@ final class SecretsFile: Sendable {
             fields: [.path(path), .count(count)])
     }
 
-    /// Returns the secrets of a file that has a mistake, which must not delay a revocation (rule N3).
+    /// Returns the secrets of a file that has a mistake, which must not delay a revocation (rule N8).
     ///
     /// These are the old secrets that still have a line, even with stray spaces. If none has, the file's correct line
     /// replaces them. More than two lines may be another file altogether, whose text is not secret.

@@ -75,7 +75,7 @@ final class HranaGateway: AuthenticatingGateway, RelayingGateway {
     }
 
     /// Replaces the tokens, also if the file has a mistake. The old ones must not stay, because the same edit may have
-    /// revoked one of them (rule N3).
+    /// revoked one of them (rule N8).
     func reloadCredentials() throws {
         guard let tokensPath else { return }
         do {

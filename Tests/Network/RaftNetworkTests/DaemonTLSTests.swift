@@ -184,7 +184,7 @@ struct DaemonTLSTests {
         node.service.supervisor.problems.contains { $0.message.hasPrefix(text) }
     }
 
-    @Test("A revocation that is rejected with other settings is a warning in the status, until it applies (N3)", .slow)
+    @Test("A revocation that is rejected with other settings is a warning in the status, until it applies (N8)", .slow)
     func rejectedRevocation() async throws {
         let files = try await Files()
         let node = try await files.startNode()

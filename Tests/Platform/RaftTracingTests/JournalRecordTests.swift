@@ -29,7 +29,7 @@ struct JournalRecordTests {
             ])
     }
 
-    @Test("A peer's text can neither forge a line nor hide the record, in the message or in a field (N3)")
+    @Test("A peer's text can neither forge a line nor hide the record, in the message or in a field (N9)")
     func forgery() {
         let text = "x\nFORGED\u{1B}]0;\\"
         let event = TraceEvent(level: .info, kind: .leaderLost, message: text, fields: [.reason(text)], time: 0)

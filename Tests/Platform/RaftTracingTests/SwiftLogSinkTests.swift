@@ -21,7 +21,7 @@ struct SwiftLogSinkTests {
                 })
     }
 
-    @Test("A peer's text cannot forge a line, in the message or in a field (N3)")
+    @Test("A peer's text cannot forge a line, in the message or in a field (N9)")
     func forgery() {
         let log = CapturedLog()
         let sink = SwiftLogSink(Logger(label: "test") { _ in CapturingHandler(log: log) })

@@ -443,7 +443,7 @@ struct HTTPTests {
         }
     }
 
-    @Test("A token gives its role to a client that has none, and a reload revokes it even in a broken file (N3)")
+    @Test("A token gives its role to a client that has none, and a reload revokes it even in a broken file (N8)")
     func tokens() async throws {
         let directory = try TemporaryDirectory()
         let socket = directory.path + "/hrana.sock"

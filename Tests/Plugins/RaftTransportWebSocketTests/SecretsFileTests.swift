@@ -20,13 +20,13 @@ struct SecretsFileTests {
     }
 
     @Test(
-        "A removed secret is revoked, although another line is broken (N3)",
+        "A removed secret is revoked, although another line is broken (N8)",
         arguments: ["\(newSecret)\nshort", "\(newSecret) ", "# \(oldSecret)\n\(newSecret)", "a\nb\n\(newSecret)"])
     func removed(text: String) throws {
         #expect(try validSecrets(after: text) == [newSecret])
     }
 
-    @Test("A new secret replaces both old ones, although the other line is broken (N3)")
+    @Test("A new secret replaces both old ones, although the other line is broken (N8)")
     func replaced() throws {
         #expect(try validSecrets(after: "short\n" + String(repeating: "x", count: 32)).isEmpty)
     }
