@@ -56,6 +56,8 @@ final class DirectoryStorage: CompleteStorage {
         try? CrashCounter.open(in: directory)
     }
 
+    func makePeerFile() -> (any PeerFile)? { DirectoryPeerFile(in: directory) }
+
     private func checkPlace() throws {
         if let lock = lock.withLock({ $0 }) { try lock.check(directory) }
         try inner.place?.check()

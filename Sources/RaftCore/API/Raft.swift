@@ -63,8 +63,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
         arguments.bootstrapDelay = bootstrapDelay.nanoseconds
         let engine = RaftEngine(arguments)
         host = NodeHost(
-            startup, engine, storage: opened.storage, storageQueue: storageQueue, transport: transport,
-            environment: environment)
+            startup, engine, storage: opened.storage, storageQueue: storageQueue, peers: opened.peers,
+            transport: transport, environment: environment)
         driver = Driver(machine, engine, on: host, guards: opened.guards, store: opened.store, tracer: startup.tracer) {
             termination.end($0)
         }

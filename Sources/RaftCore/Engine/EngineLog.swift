@@ -38,6 +38,8 @@ package struct EngineLog: Hashable, Sendable {
 
     package var last: LogID { terms.last }
     package var base: LogID { terms.base }
+    /// The last entry that this node has had. A corrupt entry is not a lost one (rule D3).
+    var end: LogIndex { max(last.index, corruption?.lastIndex ?? .zero) }
 
     /// Whether a write is pending that changes the term, the vote or the identity.
     var isHardStatePending: Bool { pendingWrites.contains { $0.changesHardState } }

@@ -154,8 +154,9 @@ package enum Input: Sendable {
     indirect case snapshotCorrupt(SnapshotID, String)
     /// A comparison or an operator has changed the audit. The leader may drop this, so the sender retries (rule H4).
     indirect case auditChanged(from: StateAudit, to: StateAudit)
-    /// This member has connected with a run that cannot follow the one that this node remembers (rule M10).
-    indirect case peerRolledBack(Member, evidence: String)
+    /// This member has connected with a run that cannot follow the one that this node remembers (rule M10). Its
+    /// log ended at `logEnd` when it started, which is nil if its release does not say so.
+    indirect case peerRolledBack(Member, evidence: String, logEnd: LogIndex? = nil)
     /// This member says that it persists entries (rule H1), in a report that it has made after this time by this node's
     /// clock.
     case peerStores(Member, reportedAfter: Instant)

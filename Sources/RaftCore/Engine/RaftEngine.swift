@@ -230,7 +230,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .corruptionFound(let index): snapshots.corruptionFoundAt = index
         case .snapshotCorrupt(let id, let reason): snapshotCorrupt(id, reason)
         case .auditChanged(let previous, let audit): changeAudit(from: previous, to: audit)
-        case .peerRolledBack(let peer, let evidence): recordRollback(of: peer, evidence: evidence)
+        case .peerRolledBack(let peer, let evidence, let end): recordRollback(of: peer, to: end, evidence: evidence)
         case .peerStores(let peer, let time): knownPeers.clearRollback(of: peer, detectedBefore: time)
         }
         endStep()

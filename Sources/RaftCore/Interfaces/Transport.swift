@@ -138,6 +138,8 @@ package protocol TransportReceiver: AnyObject, Sendable {
     /// Called once for each handshake that is otherwise correct. If there is a rejection, the connection is rejected
     /// with this claim. Default: nil.
     func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim?
+    /// Returns the last run of `member` that has answered at its address, also before this node's start. Default: nil.
+    func lastSeen(of member: Member) -> ProcessRun?
     /// Reports the run of a member whose connection this node has accepted, before any of its messages. Default: does
     /// nothing.
     func accepted(_ member: Member, processRun: ProcessRun)
@@ -157,6 +159,7 @@ extension TransportReceiver {
     package func namesakesChanged(_ namesakes: [Namesake]) {}
     package var processRun: ProcessRun { .unknown }
     package func rejection(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? { nil }
+    package func lastSeen(of member: Member) -> ProcessRun? { nil }
     package func accepted(_ member: Member, processRun: ProcessRun) {}
     package func reached(_ member: Member, processRun: ProcessRun) {}
     package func rejectedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {}
@@ -227,8 +230,8 @@ public struct TransportStatistics: Hashable, Sendable {
 
 /// One run of a node's process, with the term that the node has reached and the versions that its release supports.
 ///
-/// Members exchange it in the handshake. If a node's data was rolled back or copied, members that have seen a later run
-/// or term detect it (rule M10).
+/// Members exchange it in the handshake. If a node's data was rolled back or copied, members that have seen a later
+/// run, term or entry detect it (rule M10).
 package struct ProcessRun: Hashable, Sendable {
     /// The number of times the node was started on its data; zero if unknown. Each number belongs to one run.
     package var startCounter: UInt64
@@ -243,6 +246,8 @@ package struct ProcessRun: Hashable, Sendable {
     package var directory: UInt64
     /// Whether the node was the only voter of its configuration at its start, and so elects itself without any peer.
     package var isSoleVoter = false
+    /// The last entry of the node's log at its start, corrupt entries included; nil if its release does not say so.
+    package var logEnd: LogIndex?
 
     package init(startCounter: UInt64, nonce: UInt64, term: Term, versions: Versions = .first, directory: UInt64 = 0) {
         self.startCounter = startCounter

@@ -52,6 +52,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case ignoreApplyingLearner
     case giveUpVoteForLaterRun, trustRolledBackConfiguration, electOlderCopy
     case rejectRolledBackPeer, forgetLaterRuns, doubtIndispensableVoter, outrunVeto
+    case forgetPeersAtRestart, ignoreShorterLog, followRolledBackQuorum, stopForEmptyEntries
     // The autopilot and discovery.
     case promoteBesideSilent, swapRespondingVoter, removeBelowMinimum, promoteUnhealthy, promoteReturned
     case promoteUnlinked, keepUnfitVoter, demoteForSharedFault, lowerTolerance, keepCrowdedZone, forgetReadReplica
@@ -116,7 +117,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case carryAllWithoutCluster, ignoreRejections, skipFrameChecksum, unboundedFrames, admitAnyUser
     case unboundedQueue, keepForOfflinePeers, redialWithoutPause
     // Access, and stale results in a server.
-    case openLoopbackGateway, keepRemovedSecret, followWhileStale, forgetArchiver
+    case openLoopbackGateway, followWhileStale, forgetArchiver
 
     /// Whether this build was made from the copy of the sources that has the switches.
     package static let hasSwitches = false

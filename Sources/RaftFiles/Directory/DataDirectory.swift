@@ -11,6 +11,7 @@ import RaftPlatform
 /// | `snapshot-…` | bodies of snapshots, see `SnapshotFile` |
 /// | `CRASHES` | the entry that the state machine applies, and the number of crashes at it, see `CrashCounter` |
 /// | `CHECKPOINT` | a state in memory at the last clean shutdown, see `ReplayCheck` |
+/// | `PEERS` | what the node knows of the other members, see `PeerRecords` |
 /// | `….new` | a file that is being written |
 ///
 /// All other files belong to the storage. Files have mode 0600, the directory 0700.

@@ -120,8 +120,6 @@ final class ClusterCore: @unchecked Sendable {
 
     func start(_ node: SimulatedNode) {
         guard node.process == nil else { return }
-        guard !mustWaitForRestoredVoters(node) else { return restart(node, after: 100_000_000) }
-        guard mayStart(node) else { return }
         lastRestart = world.now
         node.starts += 1
         node.fate = .fine
@@ -166,10 +164,13 @@ final class ClusterCore: @unchecked Sendable {
     func stopped(_ node: SimulatedNode, _ reason: String, code: StorageError.Code?) {
         guard let process = node.process else { return }
         node.fate = .stopped(reason)
+        let hasKeptItsData = process.driver?.isOutvoted == true && code != .amnesiac
         properties.stopped(node, reason, code: code)
         end(process, reason)
         if properties.isForeignState(node, code) { removeForeignDatabase(of: node) }
         if properties.isRolledBackToOnlyVoter(node, code) { empty(node) }
+        // The others have lost nothing, so the operator empties it.
+        if hasKeptItsData, !world.isForked { return replaceHost(of: node) }
         // Its supervisor restarts it.
         restart(node, after: node.random.next(in: 0...2_000_000_000))
     }

@@ -114,9 +114,9 @@ extension ClusterCore {
 
     // MARK: A voter that its peers remember
 
-    /// Takes a snapshot of a follower's volume, restarts the follower, and restores the snapshot after it has
+    /// Takes a snapshot of a follower's volume, may restart the follower, and restores the snapshot after it has
     /// acknowledged further entries. Often another voter has missed these, and the leader is then partitioned or
-    /// restarted, so that only withheld votes keep the two from electing each other.
+    /// restarted, so that only withheld votes keep the two from electing each other. Both may restart before they meet.
     func revertRememberedVoter(_ chosen: SimulatedNode, _ fault: PlannedFault, tries: Int = 20) {
         var random = SeededRandom(seed: fault.salt, of: .administrator)
         let membership = properties.committedConfiguration.membership
@@ -132,75 +132,52 @@ extension ClusterCore {
         let copy = node.disk.makeCopy(mark: node.mark.stored)
         let laggards = random.chance(700) ? followers.filter { $0 !== node }.suffix(followers.count / 2) : []
         let restartsLeader = random.chance(500)
-        crash(node, restartAfter: Self.second / 100)
-        world.after(Self.second / 4) { [unowned self] in
+        let laggardsAreDown = random.chance(500)
+        let startsTwice = random.chance(500)
+        if random.chance(500) { crash(node, restartAfter: Self.second / 100) }
+        if let process = leader.process { write(process) { _ in } }
+        // By then the peers have a report with that write.
+        let known = Self.second / 4 + properties.engineOptions.healthDeadline / 5
+        world.after(known) { [unowned self] in
             guard !areFaultsOver else { return }
-            for laggard in laggards { cutBothWays(leader.index, laggard.index) }
+            for laggard in laggards {
+                cutBothWays(leader.index, laggard.index)
+                if laggardsAreDown { crash(laggard, restartAfter: Self.second / 4) }
+            }
             if let process = leader.process { write(process) { _ in } }
             endNetworkFault(after: Self.second + fault.span)
         }
-        world.after(Self.second / 3) { [unowned self] in
+        world.after(known + Self.second / 12) { [unowned self] in
             guard !areFaultsOver, isIntact(membership), hasQuorumWithout(node) else { return retry() }
             crash(node, restartAfter: Self.second / 100)
             guard let then = copy.image.hardState, let now = node.disk.image.hardState, then.member == now.member else {
                 return retry()
             }
-            let lost = node.disk.image.last
             // With an earlier term it could follow a leader that was deposed, and seem to have caught up.
             let isSafe =
                 then.term == now.term && then.votedFor == now.votedFor
-                && copy.image.membership?.voters == membership.voters && isProtected(lost, ofVoterWith: then)
+                && copy.image.membership?.voters == membership.voters && isProtected(node, revertedTo: copy.image)
             guard !world.steers(.unsafeRestore, if: !isSafe) else { return retry() }
-            node.lastBeforeRollback = lost
             world.coverage.add(.restoredBehindAcknowledged)
             restore(copy, on: node)
             if !laggards.isEmpty { isolate(leader) }
             if restartsLeader { crash(leader, restartAfter: fault.span / 4) }
+            world.after(Self.second / 20) { [unowned self] in
+                if startsTwice, !areFaultsOver { crash(node, restartAfter: Self.second / 100) }
+            }
         }
     }
 
-    /// Returns whether no running voter could be elected with the help of a reverted one, and lack its lost entries.
+    /// Returns whether no voter could be elected with the help of a reverted one, and lack its lost entries.
     ///
-    /// Each must have these entries, or remember the later run. Of three voters, the leader has them, so one peer that
-    /// remembers is enough.
-    /// - Parameters:
-    ///   - lost: The end of the log before the rollback.
-    ///   - hard: The hard state with which the reverted voter starts next.
-    private func isProtected(_ lost: LogID, ofVoterWith hard: HardState) -> Bool {
-        otherVoters(than: hard.member.id).allSatisfy { !$0.isUp || $0.holds(lost) || $0.remembersRun(after: hard) }
-    }
-
-    private func otherVoters(than id: NodeID) -> [SimulatedNode] {
+    /// Each must have these entries, or have been told that the node had applied more than `image` has. Of a snapshot
+    /// that was taken later, it cannot know. That is the documented limit.
+    private func isProtected(_ node: SimulatedNode, revertedTo image: DiskImage) -> Bool {
         let configurations = properties.configurationsInEffect
-        return nodes.filter { peer in peer.id != id && configurations.contains { $0.isVoter(peer.id) } }
-    }
-
-    /// Replaces the host of a reverted voter before a peer loses the memory that protects its acknowledged entries: a
-    /// voter that lacks them restarts, or the start counter passes the one that it remembers. That is the documented
-    /// limit.
-    /// - Returns: False if the node that is about to start was replaced, and has been started for that.
-    func mayStart(_ starting: SimulatedNode) -> Bool {
-        for node in nodes {
-            guard let lost = node.lastBeforeRollback else { continue }
-            let hard = node.disk.image.hardState
-            guard let hard, hard.member == node.restoredVolume?.image.hardState?.member, node.disk.image.last < lost
-            else {
-                node.lastBeforeRollback = nil
-                continue
-            }
-            let peers = otherVoters(than: node.id)
-            let isForgetting = peers.contains { $0 === starting }
-            let isSafe =
-                starting === node ? isProtected(lost, ofVoterWith: hard) : !isForgetting || starting.holds(lost)
-            guard world.steers(.forgottenRollback, if: !isSafe) else {
-                if isForgetting { world.coverage.add(.rememberedBySome) }
-                continue
-            }
-            node.lastBeforeRollback = nil
-            crash(node)
-            replaceHost(of: node)
+        return nodes.allSatisfy { peer in
+            peer === node || !configurations.contains { $0.isVoter(peer.id) }
+                || peer.disk.image.last >= node.disk.image.last || peer.knowsMore(of: node, than: image)
         }
-        return starting.process == nil
     }
 
     // MARK: All volumes together
@@ -248,32 +225,14 @@ extension ClusterCore {
                 $0.members == membership.members && $0.voters == membership.voters && !$0.isJoint
             }
     }
-
-    /// Returns whether a restored node must not start yet, because it could form a quorum with others that have not
-    /// caught up. They could then elect each other, and lose acknowledged writes, which is the documented limit.
-    func mustWaitForRestoredVoters(_ node: SimulatedNode) -> Bool {
-        guard node.missingAfterRestore != nil else { return false }
-        for other in nodes {
-            guard let entry = other.missingAfterRestore else { continue }
-            let hasCaughtUp = other.disk.image.term(at: entry.index) == entry.term
-            if hasCaughtUp || other.member != other.restoredVolume?.image.hardState?.member {
-                other.missingAfterRestore = nil
-            }
-        }
-        let behind = nodes.filter { $0.missingAfterRestore != nil && ($0.isUp || $0 === node) }.map(\.id)
-        let isQuorum = 2 * behind.count > node.disk.image.membership?.voters.count ?? .max
-        return world.steers(.restoredQuorum, if: node.missingAfterRestore != nil && isQuorum)
-    }
 }
 
 extension SimulatedNode {
-    /// Returns whether its disk has this entry, or a log that is more up to date.
-    fileprivate func holds(_ entry: LogID) -> Bool { disk.image.last >= entry }
-
-    /// Returns whether it withholds its votes from a peer, or will when that starts with this hard state.
-    fileprivate func remembersRun(after hard: HardState) -> Bool {
-        guard let driver = process?.driver else { return false }
-        return driver.engine.withholdsVotes(from: hard.member)
-            || driver.host.lastSeen(of: hard.member)?.startCounter ?? 0 > hard.startCounter
+    /// Returns whether it has recorded that `peer` had applied an entry beyond the log of `image`.
+    func knowsMore(of peer: SimulatedNode, than image: DiskImage) -> Bool {
+        guard let member = peer.disk.image.hardState?.member, let cluster = disk.image.hardState?.cluster else {
+            return false
+        }
+        return PeerRecords(decoding: disk.peers, of: cluster).peers[member]?.applied ?? .zero > image.last.index
     }
 }

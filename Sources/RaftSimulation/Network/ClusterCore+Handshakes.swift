@@ -26,6 +26,8 @@ extension ClusterCore {
             }
             return
         }
+        if !first.canDial { here.accepted(other.member, processRun: there.processRun) }
+        if !second.canDial { there.accepted(own.member, processRun: here.processRun) }
         here.connected(other.member, clientAddresses: other.clientAddresses)
         there.connected(own.member, clientAddresses: own.clientAddresses)
         // Each finds the other at its address.

@@ -9,6 +9,8 @@ final class SimulatedDisk {
     let files = SimulatedFiles()
     /// The state of a state machine that keeps it on disk. It is apart from the data, and may survive its loss.
     var database = SimulatedDatabase()
+    /// The content of the file with the records of its peers.
+    var peers: [UInt8] = []
     var databaseFaults = DatabaseFaults()
     var space = SimulatedSpace()
     var databaseRandom = SeededRandom(seed: 0)
@@ -85,6 +87,7 @@ final class SimulatedDisk {
         var mark: [UInt8]?
         var files: SimulatedFiles.State
         var database: SimulatedDatabase
+        var peers: [UInt8]
     }
 
     /// Replaces the data on the disk.
@@ -94,6 +97,7 @@ final class SimulatedDisk {
         image = copy
         isInDoubt = nil
         self.files.state = files
+        peers = []
     }
 
     /// Replaces everything on the disk with a snapshot of the volume.
@@ -107,6 +111,7 @@ final class SimulatedDisk {
             replace(with: copy.image, copy.files)
         }
         database = copy.database
+        peers = copy.peers
     }
 
     /// Records the last log of a restored member that has just given up its incarnation.
@@ -120,7 +125,7 @@ final class SimulatedDisk {
         // An operator keeps only intact copies.
         var database = database
         database.corrupt(nil)
-        return Copy(image: image, mark: mark, files: files.state, database: database)
+        return Copy(image: image, mark: mark, files: files.state, database: database, peers: peers)
     }
 
     func keepCopy(mark: [UInt8]?) {

@@ -35,10 +35,7 @@ final class SimulatedNode: @unchecked Sendable {
     var restoredVolume: SimulatedDisk.Copy?
     /// Whether that rollback may still be detected, so that no quorum may depend on this node.
     var isRollbackPending = false
-    /// The end of its log before a rollback against which only the memory of its peers protects; nil once it has
-    /// caught up.
-    var lastBeforeRollback: LogID?
-    /// The entry that it must regain after the volumes of several voters were restored; nil if it has.
+    /// The last committed entry at the time when its volume was restored together with others; nil if it never was.
     var missingAfterRestore: LogID?
     /// The first index that it appended as a leader that was partitioned.
     var strandedFrom: LogIndex?

@@ -80,7 +80,9 @@ final class SimulatedProcess: @unchecked Sendable {
     }
 
     /// The checks of the cluster's history; nil if the run may have several clusters.
-    var properties: SafetyProperties? { cluster.options.hasOneHistory ? cluster.properties : nil }
+    var properties: SafetyProperties? {
+        cluster.options.hasOneHistory && !cluster.world.isForked ? cluster.properties : nil
+    }
 
     /// Returns whether the process is alive for its next effect. A crash that is planned for this moment happens
     /// here.

@@ -201,5 +201,21 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
         return node.crashes
     }
 
+    func makePeerFile() -> (any PeerFile)? { SimulatedPeerFile(process: process) }
+
     func close() { own?.close() }
+}
+
+/// The records of a node's peers, as one process writes them.
+private struct SimulatedPeerFile: PeerFile {
+    let process: SimulatedProcess
+
+    func read() -> [UInt8] { process.node.disk.peers }
+
+    func write(_ bytes: [UInt8]) throws {
+        guard !process.isDead else { throw StorageError(.io, "the process is dead") }
+        process.node.disk.peers = bytes
+    }
+
+    func synchronize() {}
 }

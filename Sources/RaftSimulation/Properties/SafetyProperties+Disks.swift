@@ -141,7 +141,13 @@ extension SafetyProperties {
     /// Checks that a process stops itself only for a fault that was injected.
     func stopped(_ node: SimulatedNode, _ reason: String, code: StorageError.Code?) {
         let member = node.process?.driver?.engine.member
-        if code == .amnesiac, member.map(node.disk.wasRestored) == true {
+        if node.process?.driver?.isOutvoted == true {
+            world.coverage.add(.outvoted)
+            let restored = nodes.count { $0 !== node && $0.restoredVolume != nil }
+            if 2 * restored <= node.process?.driver?.engine.membership.voters.count ?? 0 {
+                fail("M10", "node \(node.id) stopped, but no quorum was restored: \(reason)")
+            }
+        } else if code == .amnesiac, member.map(node.disk.wasRestored) == true {
             world.coverage.add(.rejectedByPeer)
         } else if code == .corrupt, node.corruption == .rot, node.process?.rotsUnnoticed == true {
             // The entries or the snapshot were read to be sent or applied, and verified (rule D3).

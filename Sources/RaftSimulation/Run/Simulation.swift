@@ -52,12 +52,7 @@ public final class Simulation<Work: Workload> {
     /// - Throws: `SimulationFailure`.
     public func run() throws(SimulationFailure) -> SimulationReport {
         do {
-            try runSafety()
-            let phases = Phases(of: cluster)
-            try phases.runLiveness()
-            clients.stop()
-            clients.world.hasRecovered = try phases.runRecovery()
-            try judge()
+            try runPhases()
         } catch {
             let end = safetyEnded ?? cluster.now
             throw SimulationFailure(
@@ -72,6 +67,21 @@ public final class Simulation<Work: Workload> {
             fingerprint: core.world.trace.fingerprint,
             counts: clients.world.counts.merging(core.counts, uniquingKeysWith: +),
             coverage: core.world.coverage, features: plan.cluster.features)
+    }
+
+    private func runPhases() throws(Violation) {
+        do {
+            try runSafety()
+            let phases = Phases(of: cluster)
+            try phases.runLiveness()
+            clients.stop()
+            clients.world.hasRecovered = try phases.runRecovery()
+            try judge()
+        } catch {
+            guard core.isElectionByRestoredVoters(error) else { throw error }
+            clients.stop()
+            try core.checkOutvotedNodes()
+        }
     }
 
     // MARK: Phase 1

@@ -70,8 +70,10 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // Restored volumes, and their outcomes.
     case restoredBesideOthers, restoredWhileDown, restoredEarlierIncarnation, restoredTogether
     case restoredBehindAcknowledged, restoreDetected, restoreUndetected
-    /// A reverted voter ran beside a voter that did not remember its later run.
-    case rememberedBySome
+    /// Restored voters elected a leader that lacked committed entries.
+    case restoredQuorumLed
+    /// A node stopped, because restored voters had a leader.
+    case outvoted
     // The effects of other features.
     case autopilotActed, preferredLeader, keyRetried, timerSet
     // Phase 2.

@@ -5,7 +5,7 @@
 package enum Steering: String, CaseIterable, Sendable {
     // Faults that are left out.
     case lastIntactQuorum, learnerAboutToVote, changeBesideLostData, lastFounder
-    case unsafeRestore, forgottenRollback, restoredQuorum
+    case unsafeRestore
     // Help in phases 2 and 3.
     case wholeCore, libraryCorrected, diskEnlarged, crashingProgram
     // Checks that are switched off.

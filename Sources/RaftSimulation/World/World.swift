@@ -17,6 +17,8 @@ final class World {
     private var queue = EventQueue<Event>()
     /// The first property that did not hold. No events follow it.
     private(set) var violation: Violation?
+    /// Whether restored voters have begun another history, so that the properties of the first no longer count.
+    private(set) var isForked = false
     let trace: TraceRecorder
     var coverage = Coverage()
     var deliver: (Delivery) -> Void = { _ in }
@@ -39,9 +41,15 @@ final class World {
 
     /// Reports a property that does not hold. Only the first report counts.
     func fail(_ property: String, _ what: String) {
-        guard violation == nil else { return }
+        guard violation == nil, !isForked else { return }
         violation = Violation(property: property, what: what, at: now)
         trace.record(now, .violation(property, what))
+    }
+
+    /// Withdraws the violation, and ignores all later ones.
+    func fork() {
+        violation = nil
+        isForked = true
     }
 
     /// Runs events until `span` nanoseconds have passed or until `isDone`. Returns whether it was done.

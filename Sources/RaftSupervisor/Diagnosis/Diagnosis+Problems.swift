@@ -75,8 +75,9 @@ extension Diagnosis {
             add(
                 .lostData, .warning,
                 saying: "the data of node \(id) is older than it was, so it exchanges no votes with \(doubters)",
-                advice: "it votes again when it has caught up from a leader, so start the other voters. Restart "
-                    + "\(doubters) only if node \(id) has its latest data again, or acknowledged writes may be lost",
+                advice:
+                    "it votes again when it has caught up from a leader, so start the other voters. If they are lost "
+                    + "for ever and there is no leader, recover the cluster",
                 run: Problem.watch)
         } else if row.hasLostData {
             add(

@@ -66,6 +66,9 @@ final class PeerConnections {
 
     // MARK: Calls of the node
 
+    /// Returns the last run of `member` that the node has reached, perhaps before its own restart.
+    func lastSeen(of member: Member) -> ProcessRun? { receiver?.lastSeen(of: member) }
+
     func start(identity: NodeIdentity, receiver: any TransportReceiver) {
         guard !isShutDown else { return }
         self.identity = identity

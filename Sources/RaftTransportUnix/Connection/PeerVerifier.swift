@@ -117,22 +117,23 @@ final class PeerVerifier {
     /// Returns why the sender of `hello` is not the peer; nil if it may be.
     /// - Parameter isAnswered: Whether the verified process has just answered.
     private func rejection(of hello: Hello, isAnswered: Bool) -> HandshakeRejection? {
-        // A peer that has never answered may be reachable in one direction only.
-        guard let verified, verified.nonce != hello.processRun.nonce else { return nil }
+        guard verified?.nonce != hello.processRun.nonce else { return nil }
         // A probe can fail while the process runs, for example if its host name cannot be resolved.
-        if isAnswered || peers.isConnected(to: id, nonce: verified.nonce) {
+        if let verified, isAnswered || peers.isConnected(to: id, nonce: verified.nonce) {
             return HandshakeRejection(
                 .otherRun,
                 "node \(id) answers at \(verified.address) from a different process: do two nodes have the id \(id)?")
         }
         // The peer is down or has moved. If it is only down, a copy would vote and acknowledge entries in its name. A
-        // new incarnation, such as a replaced host, cannot do that.
+        // new incarnation, such as a replaced host, cannot do that. A peer that has never answered may be reachable in
+        // one direction only.
+        let member = hello.identity.member
         let directory = hello.processRun.directory
-        guard let original, original.member == hello.identity.member else { return nil }
-        guard original.directory != 0, directory != 0, directory != original.directory else { return nil }
+        let known = original?.member == member ? original?.directory : peers.lastSeen(of: member)?.directory
+        guard let known, known != 0, directory != 0, directory != known else { return nil }
         return HandshakeRejection(
             .otherRun,
-            "node \(id) had a different data directory at \(verified.address): stop the copy, or if the node has "
-                + "moved, correct its address")
+            "node \(id) had a different data directory at \(verified?.address ?? "its address"): stop the copy, or if "
+                + "the node has moved, correct its address")
     }
 }

@@ -6,6 +6,10 @@ import RaftMembership
 struct Hello: Hashable, Sendable {
     static let magic: [UInt8] = [UInt8]("SRFT".utf8)
     static let version: UInt16 = 1
+    /// The highest bit of six bytes. If it is set, the others are the end of the log. Release 0.1.0 ignores the bytes.
+    private static let hasLogEnd: UInt64 = 1 << 47
+    /// The value of these bytes without the end of the log, as 0.1.0 sends it.
+    private static let noLogEnd: UInt64 = 0x1_0001
 
     var identity: NodeIdentity
     /// The node to which the sender wants to talk. 0 asks which node answers.
@@ -24,9 +28,9 @@ struct Hello: Hashable, Sendable {
         writer.write(processRun.term.rawValue)
         writer.write(processRun.versions)
         writer.write(processRun.directory)
-        // Reserved for Raft groups: their count, and the number of the only one.
-        writer.write(UInt16(1))
-        writer.write(groupNumber)
+        let logEnd = processRun.logEnd.flatMap { $0.rawValue < Self.hasLogEnd ? $0.rawValue | Self.hasLogEnd : nil }
+        writer.write(UInt16(truncatingIfNeeded: logEnd ?? Self.noLogEnd))
+        writer.write(UInt32((logEnd ?? Self.noLogEnd) >> 16))
         let addresses = identity.clientAddresses.prefix(Int(UInt8.max))
         writer.write(UInt8(addresses.count))
         for address in addresses { writer.writeString(address) }
@@ -55,7 +59,8 @@ struct Hello: Hashable, Sendable {
         var processRun = ProcessRun(
             startCounter: try reader.read(), nonce: try reader.read(), term: Term(try reader.readBounded()),
             versions: try reader.readVersions(), directory: try reader.read())
-        _ = try reader.readRaw(6)  // reserved for Raft groups
+        let logEnd = try UInt64(reader.read(UInt16.self)) | UInt64(reader.read(UInt32.self)) << 16
+        processRun.logEnd = logEnd >= hasLogEnd ? LogIndex(logEnd - hasLogEnd) : nil
         for _ in 0..<(try reader.read(UInt8.self)) { identity.clientAddresses.append(try reader.readString()) }
         if bytes.dropFirst(reader.offset).first == 1 {
             processRun.isSoleVoter = try reader.readBool()

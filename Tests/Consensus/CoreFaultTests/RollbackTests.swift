@@ -354,7 +354,9 @@ struct RollbackTests {
         let restored = try DriverBench(TestEngine.membership([1], learners: [2])).driver.host.processRun
         let runs = PeerRuns(own: .unknown)
         runs.show(TestEngine.membership(voters, learners: voters == [1] ? [2] : []))
-        runs.remember(TestEngine.member(1), ProcessRun(startCounter: restored.startCounter + 1, nonce: 1, term: 2))
+        runs.remember(
+            TestEngine.member(1), ProcessRun(startCounter: restored.startCounter + 1, nonce: 1, term: 2),
+            at: .origin)
         #expect(runs.rejection(of: TestEngine.member(1), restored) != nil)
     }
 

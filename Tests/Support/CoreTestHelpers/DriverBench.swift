@@ -26,7 +26,8 @@ final class DriverBench {
         _ membership: Membership = TestEngine.membership([1]), commitsInstantly: Bool = false, isInline: Bool = true,
         options: RaftOptions = RaftOptions(), marks: MarkHistory? = nil,
         tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil, keepsSnapshots: Bool = false,
-        crashes: CrashCounter = CrashCounter(), id: UInt64 = 1, log: EntryBatch? = nil
+        crashes: CrashCounter = CrashCounter(), id: UInt64 = 1, log: EntryBatch? = nil,
+        peers: MemoryPeerFile? = nil
     ) throws {
         let machine = machine ?? ListMachine(isInline: isInline)
         self.storage = CountingStorage(commitsInstantly: commitsInstantly, keepsSnapshots: keepsSnapshots)
@@ -48,8 +49,8 @@ final class DriverBench {
         var startup = NodeStartup(node: NodeID(id), clusterName: "test", options: options)
         startup.tracer = tracer
         let host = NodeHost(
-            startup, engine, storage: storage, storageQueue: environment.storage, transport: transport,
-            environment: environment)
+            startup, engine, storage: storage, storageQueue: environment.storage,
+            peers: peers.map { PeerStore($0, of: TestEngine.cluster) }, transport: transport, environment: environment)
         driver = Driver(machine, engine, on: host, guards: StateMachineGuards(crashes: crashes), tracer: tracer) {
             [failures] in failures.append(.failure($0))
         }

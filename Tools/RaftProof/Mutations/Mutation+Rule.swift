@@ -71,6 +71,7 @@ extension Mutation {
         case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote, .keepSuspect, .ignoreLaterRun: "M10"
         case .giveUpVoteForLaterRun, .trustRolledBackConfiguration, .electOlderCopy: "M10"
         case .rejectRolledBackPeer, .forgetLaterRuns, .doubtIndispensableVoter: "M10"
+        case .forgetPeersAtRestart, .ignoreShorterLog, .followRolledBackQuorum, .stopForEmptyEntries: "M10"
         case .outrunVeto: "V19"
         case .serveRestoreAtOnce: "M12"
         case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned,
@@ -152,7 +153,7 @@ extension Mutation {
         case .deliverToFormerIncarnation: "M7"
         case .carryAllWithoutCluster: "M9"
         case .skipFrameChecksum, .unboundedFrames: "N2"
-        case .admitAnyUser, .openLoopbackGateway, .keepRemovedSecret: "N3"
+        case .admitAnyUser, .openLoopbackGateway: "N3"
         case .followWhileStale, .forgetArchiver: "H6"
         case .unboundedQueue, .keepForOfflinePeers: "N4"
         case .believeUnasked, .moveUnchecked: "N6"
@@ -197,7 +198,8 @@ extension Mutation {
         case .leakHeldBytes: SimulationNeeds([.heavyCommands])
         case .giveUpVoteForLaterRun: SimulationNeeds([.restores], faults: [.restoreVolumes])
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: SimulationNeeds([.restores])
-        case .forgetLaterRuns: SimulationNeeds([.dataLoss], faults: [.rollbackWithMark])
+        case .forgetLaterRuns, .forgetPeersAtRestart, .ignoreShorterLog, .followRolledBackQuorum:
+            SimulationNeeds([.dataLoss], faults: [.rollbackWithMark])
         case .keepWithoutCompaction, .neverAllowRepair: SimulationNeeds([.divergence])
         case .readyWithoutServing: SimulationNeeds([.claims])
         case .stopAutopilotAfterFailure: SimulationNeeds([.autopilot])
@@ -241,7 +243,7 @@ extension Mutation {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
             .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
-            .outrunVeto, .leadWithoutDialling, .skipDiskProbe,
+            .outrunVeto, .leadWithoutDialling, .skipDiskProbe, .stopForEmptyEntries,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

@@ -43,7 +43,6 @@ extension MutationCatalogue {
         .redialWithoutPause: "RaftTransportUnixTests.SwitchTests",
         .recoverInTwoCommits: "RaftStorageLMDBTests.ClusterRecoveryTests",
         .openLoopbackGateway: "RaftDaemonTests.GatewaySettingsTests",
-        .keepRemovedSecret: "RaftTransportWebSocketTests.SecretsFileTests",
         .followWhileStale: "RaftServiceTests.FollowTests",
         .forgetArchiver: "RaftServiceTests.ArchiverFileTests",
     ]

@@ -15,7 +15,8 @@ package enum MutationCatalogue {
         .acceptSuperseded,
         // A node that lost data is kept out before a leader could notice it (rule M10).
         .keepSuspectInQuorum,
-        // Restored voters that lack acknowledged entries never run as a quorum, and none was the only voter.
+        // A run ends once restored voters have elected a leader that lacks entries, and none was the only voter.
+        .stopForEmptyEntries,
         .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy, .outrunVeto,
         // The requests of this leader always prove a follower's whole log. Those of another leader may not.
         .commitUnverified,
@@ -125,6 +126,8 @@ package enum MutationCatalogue {
         .giveUpVoteForLaterRun: "RollbackTests", .doubtIndispensableVoter: "RollbackTests",
         .rejectRolledBackPeer: "RollbackTests", .forgetLaterRuns: "RollbackTests", .outrunVeto: "RollbackTests",
         .trustRolledBackConfiguration: "RollbackTests", .electOlderCopy: "RollbackTests",
+        .forgetPeersAtRestart: "PeerRecordTests", .ignoreShorterLog: "PeerRecordTests",
+        .followRolledBackQuorum: "OutvotingTests", .stopForEmptyEntries: "OutvotingTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",

@@ -180,12 +180,18 @@ extension RecoveredLog {
         rest.snapshot = nil
         rest.lostSnapshot = snapshot.last.index
         guard terms.base.index > .zero else { return rest }
-        var tail = CorruptTail(of: terms, lostSnapshot: snapshot.last.index)
-        if let corruption { tail.append(corruption) }
-        rest.terms = TermRuns()
         // Kept for the addresses of the peers. It is added again with the next snapshot.
         rest.configurations =
             [snapshot.configuration] + configurations.filter { $0.id.index > snapshot.configuration.id.index }
+        return rest.awaitingSnapshot(through: snapshot.last.index, reason)
+    }
+
+    /// Returns a copy in which no entry counts until a leader has sent a snapshot that covers the one at `index`.
+    func awaitingSnapshot(through index: LogIndex, _ reason: String) -> RecoveredLog {
+        var tail = CorruptTail(of: terms, lostSnapshot: index)
+        if let corruption { tail.append(corruption) }
+        var rest = self
+        rest.terms = TermRuns()
         rest.corruption = tail
         rest.fault = reason
         return rest

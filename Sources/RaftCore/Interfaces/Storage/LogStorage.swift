@@ -130,6 +130,8 @@ extension LogStorage {
     /// Opens the counter of crashes in the state machine, and counts the last process (rule C12). Nil for data in
     /// memory. A node calls this once, when it starts.
     package func openCrashCounter() -> CrashCounter? { (self as? any CompleteStorage)?.openCrashCounter() }
+    /// Returns the file for what the node knows of its peers (rule M10); nil for data in memory.
+    package func makePeerFile() -> (any PeerFile)? { (self as? any CompleteStorage)?.makePeerFile() }
     /// Calls `action` when files that the last commit replaced are not needed any more (rule D9). That is at once,
     /// unless the storage has a write-ahead log.
     package func whenCopied(_ action: @escaping @Sendable () -> Void) {
@@ -144,6 +146,7 @@ package protocol CompleteStorage: LogStorage {
     var snapshots: (any SnapshotStore)? { get }
     var place: StorageLocation? { get }
     func openCrashCounter() -> CrashCounter?
+    func makePeerFile() -> (any PeerFile)?
     func whenCopied(_ action: @escaping @Sendable () -> Void)
 }
 
@@ -151,6 +154,7 @@ extension CompleteStorage {
     package var snapshots: (any SnapshotStore)? { nil }
     package var place: StorageLocation? { nil }
     package func openCrashCounter() -> CrashCounter? { nil }
+    package func makePeerFile() -> (any PeerFile)? { nil }
     package func whenCopied(_ action: @escaping @Sendable () -> Void) { action() }
 }
 

@@ -144,7 +144,7 @@ package final class StateStore: @unchecked Sendable {
         do { try machine.sync()() } catch let error where error.isTemporary {}
     }
 
-    /// Treats the state as empty, because a snapshot of another cluster replaces it next.
+    /// Treats the state as empty, because it belongs to another history, and a snapshot replaces it next.
     func disregard() {
         replaceRecords(with: [], of: FrameworkState())
         isUnconfirmed = true

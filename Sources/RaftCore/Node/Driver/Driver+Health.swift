@@ -8,12 +8,15 @@ extension Driver {
         reviewHealth()
     }
 
-    /// Records a peer's standing, and tells the engine that a doubted peer stores, or how far a learner has applied.
+    /// Records a peer's standing, and how far it has applied.
     @inline(never)
     func receive(_ report: StandingReport, from sender: Member) {
         health.receive(report, from: sender, &engine, at: now)
-        if engine.knownPeers.isRolledBack(sender), let time = health.proofOfStoring(by: sender, at: now) {
-            step(.peerStores(sender, reportedAfter: time))
+        if engine.knownPeers.isRolledBack(sender) {
+            reviewRollback(of: sender)
+        }
+        if phase == .running {
+            host.recordProgress(of: sender, in: report, &engine)
         }
         if engine.change != nil, !engine.membership.isVoter(sender) {
             step(.learnerApplied(sender, through: report.appliedIndex))

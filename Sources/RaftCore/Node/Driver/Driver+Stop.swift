@@ -78,7 +78,7 @@ extension Driver {
         calls.closeForShutdown()
         snapshots.cancel()
         // After a downgrade, a replay that diverges from a faulty release's checkpoint must not halt the node (H7).
-        let isTrusted = !engine.isQuarantined && !runsOtherRelease
+        let isTrusted = !engine.isQuarantined && !runsOtherRelease && !isOutvoted
         // Close storage after the applier's last request: nothing uses storage then.
         applyQueue.submit(
             .finish(savesCheckpoint: isTrusted) { [storage = host.storage] in storage.close(completion) }, &engine)

@@ -56,6 +56,8 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) var skipOrders = SkipOrders()
     /// The process that proves a rollback of this node's data, and the leader's commit index when it was found.
     @exclusivity(unchecked) var rollbackEvidence: (run: MemberRun, leaderCommit: LogIndex)?
+    /// Whether this node has stopped because voters that were rolled back have a leader (rule M10).
+    @exclusivity(unchecked) package internal(set) var isOutvoted = false
     // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.
     @exclusivity(unchecked) private var contents = Mailbox.Contents()
     @exclusivity(unchecked) private var currentEffects = Effects()
@@ -92,6 +94,7 @@ package final class Driver: Job, @unchecked Sendable {
                 $0.fitness.stores = false
                 $0.fitness.serves = false
             })
+        host.postRememberedDoubts(among: engine.membership)
         // An earlier process may have applied the proof, and crashed before it could act on it.
         if let run = store?.committed.sessions.members.runProvingRollback(of: engine.ownRun) {
             mailbox.post(.laterRunFound(run))
@@ -243,6 +246,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// Passes a peer's message to the engine.
     private func receive(_ envelope: Envelope) {
         guard host.admits(envelope, &engine, at: now) else { return }
+        if engine.knownPeers.hasRollbacks, isFromOtherHistory(envelope) { return }
         switch envelope.message {
         case .forwardedCommands, .commandsRejected: return receiveForwarding(envelope)
         case .standing(let report): return receive(report, from: envelope.from)

@@ -124,6 +124,11 @@ final class HealthTracker {
         recentContact(with: peer, at: now).flatMap { $0.report.standing.stores ? $0.madeAfter : nil }
     }
 
+    /// Returns a peer's last report, if it is recent and was made after `time` by this node's clock.
+    func report(of peer: Member, madeAfter time: Instant, at now: Instant) -> StandingReport? {
+        recentContact(with: peer, at: now).flatMap { $0.madeAfter ?? .origin > time ? $0.report : nil }
+    }
+
     /// Returns the last contact with a peer, if its report is known to be younger than the deadline.
     private func recentContact(with peer: Member, at now: Instant) -> Contact? {
         guard let contact = contacts[peer.id], contact.member == peer, let time = contact.madeAfter else { return nil }

@@ -15,7 +15,7 @@ package final class NodeHost: @unchecked Sendable {
     let storage: StorageAccess
     let mailbox: Mailbox
     let liveness: LivenessCounters
-    /// The current run of this node, and the last known runs of its peers (rule M10).
+    /// The current run of this node, and what it knows of its peers (rule M10).
     private let runs: PeerRuns
     @exclusivity(unchecked) private(set) var directory: PeerDirectory
     @exclusivity(unchecked) private(set) var addresses: AddressRepair
@@ -30,7 +30,7 @@ package final class NodeHost: @unchecked Sendable {
 
     init(
         _ startup: NodeStartup, _ engine: RaftEngine, storage: any LogStorage, storageQueue: any SerialQueue,
-        transport: any Transport, environment: any RuntimeEnvironment
+        peers: PeerStore?, transport: any Transport, environment: any RuntimeEnvironment
     ) {
         let mailbox = Mailbox(startup.options, on: environment.driverQueue)
         node = startup.node
@@ -49,9 +49,10 @@ package final class NodeHost: @unchecked Sendable {
             startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
             versions: engine.knownVersions, directory: storage.place?.identity() ?? 0)
         run.isSoleVoter = engine.membership.quorum.isSingle && engine.membership.isVoter(engine.member)
-        runs = PeerRuns(own: run)
+        run.logEnd = engine.log.end
+        runs = PeerRuns(own: run, records: peers?.recovered ?? PeerRecords())
         self.storage = StorageAccess(
-            storage, on: storageQueue, environment, options: startup.options, liveness: liveness,
+            storage, on: storageQueue, environment, peers: peers, options: startup.options, liveness: liveness,
             report: { mailbox.post($0) })
     }
 
@@ -64,9 +65,12 @@ package final class NodeHost: @unchecked Sendable {
         return identity
     }
 
+    /// The place of the data, for messages.
+    var dataLocation: String { storage.log.place?.path ?? "its data" }
+
     /// The files that an operator moves away to make this node empty, as text. It is short enough for a handshake.
     var files: String {
-        let paths = [storage.log.place?.path ?? "its data", (storage.log as? MarkedStorage)?.markLocation]
+        let paths = [dataLocation, (storage.log as? MarkedStorage)?.markLocation]
         return String(decoding: paths.compactMap { $0 }.joined(separator: " and ").utf8.prefix(1000), as: UTF8.self)
     }
 
@@ -81,7 +85,7 @@ package final class NodeHost: @unchecked Sendable {
         case .advertisement(let message) where message.node == node:
             mailbox.post(.peer(.ownAddressConfirmed(message.addresses, by: envelope.from)))
         case .advertisement(let message):
-            let isSameDirectory = runs.lastSeen(of: envelope.from)?.directory == message.directory
+            let isSameDirectory = lastSeen(of: envelope.from)?.directory == message.directory
             addresses.probe(message.addresses, of: envelope.from, isSameDirectory: isSameDirectory, engine, at: now)
         default: return true
         }
@@ -123,6 +127,7 @@ package final class NodeHost: @unchecked Sendable {
             directory.disconnected(id, isMember: engine.membership.slot(of: id) != nil)
             addresses.disconnected(id)
         case .rejected(let peer, let claim): try handleRejection(by: peer, claim, engine, at: now)
+        case .runRemembered: savePeers(.now, engine)
         case .dialled(let id, let address): addresses.dialled(id, at: address, engine, now: now)
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
@@ -156,6 +161,8 @@ package final class NodeHost: @unchecked Sendable {
         // A mark that is older than this node's identity is updated once the configuration contains this node.
         if engine.membership.slot(of: engine.member) != nil { (storage.log as? MarkedStorage)?.adopt() }
         runs.show(engine.membership)
+        // A node may have been reached before it became a member.
+        if !runs.records.peers.isEmpty { savePeers(.soon, engine) }
         directory.forgetAutomaticIDs(outside: engine.membership)
         transport.updatePeers(peers(engine))
         namesakeSearch.schedule(among: addresses.configured, engine, at: now)
@@ -189,7 +196,55 @@ package final class NodeHost: @unchecked Sendable {
         return peers
     }
 
+    // MARK: The records of peers
+
+    /// Tells the engine of the peers that an earlier process has doubted (rule M10).
+    func postRememberedDoubts(among membership: Membership) {
+        for member in membership.members.map(\.member) {
+            guard let record = runs.record(of: member), record.isDoubted else { continue }
+            let evidence = "the data of node \(member.id) was found older than it was, before this node restarted"
+            mailbox.post(.input(.peerRolledBack(member, evidence: evidence, logEnd: record.rolledBackTo)))
+        }
+    }
+
+    /// Returns whether the process at a peer's own address has shown a rollback, and the doubt has not ended.
+    func doubts(_ peer: Member) -> Bool { runs.record(of: peer)?.isDoubted == true }
+
+    func endDoubt(of peer: Member, detectedBefore proof: Instant, _ engine: RaftEngine) {
+        runs.endDoubt(of: peer, detectedBefore: proof, isReached: engine.hasReached(peer.id))
+        savePeers(.now, engine)
+    }
+
+    /// Records how far a peer has applied the log, and whether a snapshot has replaced this node's abandoned state.
+    func recordProgress(of peer: Member, in report: StandingReport, _ engine: inout RaftEngine) {
+        if engine.appliedIndex > .zero, runs.setStateAbandoned(false) {
+            savePeers(.now, engine)
+        }
+        guard let earlier = runs.recordProgress(of: peer, in: report) else { return }
+        savePeers(engine.log.hasOnlyPulses(after: earlier, through: report.appliedIndex) ? .none : .soon, engine)
+    }
+
+    private func savePeers(_ urgency: PeerStore.Urgency, _ engine: RaftEngine) {
+        guard storage.keepsPeers, let cluster = engine.hard.cluster, !engine.membership.isEmpty else { return }
+        storage.save(peers: runs.records.encoded(for: engine.membership.members.map(\.member), of: cluster), urgency)
+    }
+
     // MARK: Lost data
+
+    /// Prepares the next start of a node whose entries after `end` are not in the cluster's history. It must stop next.
+    ///
+    /// A state on disk has applied them. It cannot go back, and the cluster may have other entries with the same index
+    /// and term, so a snapshot must replace it.
+    /// - Returns: False if the node could not remember that.
+    func dropEntries(after end: LogIndex, _ engine: RaftEngine) -> Bool {
+        if engine.snapshots.isStored {
+            guard storage.keepsPeers else { return false }
+            _ = runs.setStateAbandoned(true)
+            savePeers(.now, engine)
+        }
+        storage.truncateLast(after: end, recovered: recoveredHardState)
+        return true
+    }
 
     /// Handles a peer's claim that it remembers a later run of this node, which has started as the only voter (rule
     /// M10).
@@ -274,17 +329,18 @@ extension NodeHost: TransportReceiver {
         return AmnesiaClaim(reason, canReadmit: runs.canReadmit(member))
     }
 
-    /// Returns the last run of `member` that this node has seen.
-    package func lastSeen(of member: Member) -> ProcessRun? { runs.lastSeen(of: member) }
+    package func lastSeen(of member: Member) -> ProcessRun? { runs.record(of: member)?.run }
 
     package func accepted(_ member: Member, processRun: ProcessRun) {
         guard let evidence = runs.evidenceOfRollback(of: member, in: processRun) else { return }
-        mailbox.post(.input(.peerRolledBack(member, evidence: evidence)))
+        mailbox.post(.input(.peerRolledBack(member, evidence: evidence, logEnd: processRun.logEnd)))
     }
 
     package func reached(_ member: Member, processRun: ProcessRun) {
-        accepted(member, processRun: processRun)
-        runs.remember(member, processRun)
+        if let evidence = runs.remember(member, processRun, at: environment.now()) {
+            mailbox.post(.input(.peerRolledBack(member, evidence: evidence, logEnd: processRun.logEnd)))
+        }
+        mailbox.post(.peer(.runRemembered))
         mailbox.post(.input(.reached(member, processRun.versions, isEmpty: processRun.term == .zero)))
     }
 

@@ -13,6 +13,8 @@ enum PeerReport: Sendable {
     case configured([NodeID: [String]])
     /// The time has come to check the recorded addresses.
     case addressCheck
+    /// The transport has reached a peer, whose record is to be saved (rule M10).
+    case runRemembered
     /// The check has found a member at this address.
     case found(NodeID, at: String)
     /// A member answers at this address, which it has advertised, and at none of its recorded ones.

@@ -1,16 +1,19 @@
 import RaftMembership
 import Synchronization
 
-/// The process run that this node advertises in handshakes, and the last known run of each peer (rule M10).
+/// The process run that this node advertises in handshakes, and what it knows of each peer (rule M10).
 ///
-/// The runs are kept in memory only. After startup, a node accepts the first run that it sees of each peer.
+/// The records outlive the process, in a `PeerStore`. A voter usually lags because it was down, so it needs them most
+/// just after its own start.
 final class PeerRuns: Sendable {
     private struct State {
         var own: ProcessRun
         var hasLeader = false
         var membership = Membership()
-        var seen: [Member: ProcessRun] = [:]
-        /// The time of the last rejection of each node. Only nodes in `seen` are rejected.
+        var records: PeerRecords
+        /// The time at which this process last found each doubted peer rolled back.
+        var detections: [Member: Instant] = [:]
+        /// The time of the last rejection of each node. Only nodes in `records` are rejected.
         var rejections: [NodeID: Instant] = [:]
     }
 
@@ -19,9 +22,10 @@ final class PeerRuns: Sendable {
     /// accepted.
     private static let capacity = 1024
 
-    init(own: ProcessRun) { state = Mutex(State(own: own)) }
+    init(own: ProcessRun, records: PeerRecords = PeerRecords()) { state = Mutex(State(own: own, records: records)) }
 
     var own: ProcessRun { state.withLock { $0.own } }
+    var records: PeerRecords { state.withLock { $0.records } }
 
     /// Returns whether this node has a leader, and a configuration in which the others are a quorum without `member`.
     ///
@@ -47,8 +51,12 @@ final class PeerRuns: Sendable {
     /// Updates the term that this node announces. The term must be durable.
     func reached(_ term: Term) { state.withLock { $0.own.term = term } }
 
-    /// Returns the last known run of `member`.
-    func lastSeen(of member: Member) -> ProcessRun? { state.withLock { $0.seen[member] } }
+    func record(of member: Member) -> PeerRecord? { state.withLock { $0.records.peers[member] } }
+
+    /// Records whether the state on disk is abandoned, and returns whether that is a change.
+    func setStateAbandoned(_ isAbandoned: Bool) -> Bool {
+        state.withLock { exchange(&$0.records.isStateAbandoned, with: isAbandoned) != isAbandoned }
+    }
 
     func recordRejection(of id: NodeID, at now: Instant) { state.withLock { $0.rejections[id] = now } }
 
@@ -56,15 +64,53 @@ final class PeerRuns: Sendable {
     func lastRejection(of id: NodeID) -> Instant? { state.withLock { $0.rejections[id] } }
 
     /// Records a run of `member`, which was reached at its address.
-    func remember(_ member: Member, _ processRun: ProcessRun) {
-        guard processRun.startCounter > 0 else { return }
+    /// - Returns: Why it cannot follow the last known run; nil if it can.
+    @discardableResult
+    func remember(_ member: Member, _ processRun: ProcessRun, at now: Instant) -> String? {
+        guard processRun.startCounter > 0 else { return nil }
+        return state.withLock { state in
+            guard var record = state.records.peers[member] else {
+                if state.records.peers.count < Self.capacity {
+                    state.records.peers[member] = PeerRecord(run: processRun)
+                }
+                return nil
+            }
+            let evidence = record.evidenceOfRollback(of: member.id, in: processRun)
+            if evidence != nil {
+                record.isDoubted = true
+                record.rolledBackTo = [record.rolledBackTo, processRun.logEnd].compactMap { $0 }.min()
+                state.detections[member] = now
+            }
+            let term = max(processRun.term, record.run.term)
+            record.run = processRun
+            record.run.term = term
+            state.records.peers[member] = record
+            return evidence
+        }
+    }
+
+    /// Records how far the last known run of `member` has applied the log.
+    /// - Returns: The earlier index; nil if nothing has changed.
+    func recordProgress(of member: Member, in report: StandingReport) -> LogIndex? {
         state.withLock { state in
-            guard let seen = state.seen[member] else {
-                if state.seen.count < Self.capacity { state.seen[member] = processRun }
+            guard let record = state.records.peers[member], !record.isDoubted, report.appliedIndex > record.applied,
+                MemberRun(member: member, start: report.sent.start).startCounter == record.run.startCounter
+            else { return nil }
+            state.records.peers[member]?.applied = report.appliedIndex
+            return record.applied
+        }
+    }
+
+    /// Forgets what `member` had before its rollback, because it stores entries again.
+    /// - Parameter isReached: Whether the last known run is the one that is connected. Another says nothing any more.
+    func endDoubt(of member: Member, detectedBefore proof: Instant, isReached: Bool) {
+        state.withLock { state in
+            guard var run = state.records.peers[member]?.run, state.detections[member] ?? .origin < proof else {
                 return
             }
-            state.seen[member] = processRun
-            state.seen[member]?.term = max(processRun.term, seen.term)
+            run.term = .zero
+            state.records.peers[member] = isReached ? PeerRecord(run: run) : nil
+            state.detections[member] = nil
         }
     }
 
@@ -78,12 +124,19 @@ final class PeerRuns: Sendable {
     }
 
     /// Returns why `processRun` cannot follow the last known run of `member`; nil if it can.
+    func evidenceOfRollback(of member: Member, in processRun: ProcessRun) -> String? {
+        processRun.startCounter > 0 ? record(of: member)?.evidenceOfRollback(of: member.id, in: processRun) : nil
+    }
+}
+
+extension PeerRecord {
+    /// Returns why `processRun` cannot follow what this record knows; nil if it can.
     ///
     /// Handshakes of the same run may arrive in any order, so their terms are not compared.
-    func evidenceOfRollback(of member: Member, in processRun: ProcessRun) -> String? {
-        guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
+    fileprivate func evidenceOfRollback(of id: NodeID, in processRun: ProcessRun) -> String? {
+        let seen = run
         if processRun.nonce == seen.nonce, processRun.startCounter == seen.startCounter { return nil }
-        let what = "node \(member.id) shows start \(processRun.startCounter) in term \(processRun.term)"
+        let what = "node \(id) shows start \(processRun.startCounter) in term \(processRun.term)"
         if processRun.startCounter < seen.startCounter {
             return "\(what), and start \(seen.startCounter) was seen before: its data is older than it was, or a copy"
         }
@@ -92,6 +145,9 @@ final class PeerRuns: Sendable {
         }
         if processRun.term < seen.term {
             return "\(what), and term \(seen.term) was seen before: its data is older than it was"
+        }
+        if let end = processRun.logEnd, end < applied {
+            return "\(what), and lacks entry \(applied), which it had applied: its data is older than it was"
         }
         return nil
     }

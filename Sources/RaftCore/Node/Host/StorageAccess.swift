@@ -15,6 +15,7 @@ final class StorageAccess: @unchecked Sendable {
     private let heartbeat: ClosureJob
     /// The job that checks the data and updates the mark; nil if the data is lost with the process anyway.
     private let watch: StorageMonitor?
+    private let peers: PeerStore?
     /// Whether `entries` may use the storage. It holds the lock during a read, so that `close` waits for it.
     private let isOpen = Mutex(true)
     // Unchecked, because the functions that use these variables are not reentrant.
@@ -25,6 +26,7 @@ final class StorageAccess: @unchecked Sendable {
 
     init(
         _ log: any LogStorage, on serialQueue: any SerialQueue, _ environment: any RuntimeEnvironment,
+        peers: PeerStore?,
         options: EngineOptions, liveness: LivenessCounters, report: @escaping @Sendable (Mail) -> Void
     ) {
         self.log = log
@@ -34,8 +36,10 @@ final class StorageAccess: @unchecked Sendable {
         writer = StorageWriter(
             storage: log, serialQueue: serialQueue, options: options, liveness: liveness,
             clock: { environment.now() }, report: report)
-        let isWatched = log.place != nil || log is MarkedStorage
-        watch = isWatched ? StorageMonitor(log, environment, reserve: options.diskReserve, report: report) : nil
+        self.peers = peers
+        let isWatched = log.place != nil || log is MarkedStorage || peers != nil
+        let reserve = options.diskReserve
+        watch = isWatched ? StorageMonitor(log, environment, peers: peers, reserve: reserve, report: report) : nil
         nextWatch = isWatched ? .origin : .distantFuture
     }
 
@@ -64,14 +68,40 @@ final class StorageAccess: @unchecked Sendable {
     /// disk, so writes that have not reached the disk are dropped.
     /// - Parameter recovered: The hard state that was on disk at the start.
     func writeLast(recovered: HardState, _ change: @escaping @Sendable (inout HardState) -> Void) {
-        let job = ClosureJob { [self] in
-            var hard = (isInline ? sequence.hardState : writer.hardState) ?? recovered
+        commitLast(recovered: recovered) { [self] hard in
             change(&hard)
             (log as? MarkedStorage)?.suspend()
+            return StorageBatch(hardState: hard)
+        }
+    }
+
+    /// Removes the entries after `end` for the next start, committed ones too, once the records of peers are durable.
+    func truncateLast(after end: LogIndex, recovered: HardState) {
+        commitLast(recovered: recovered) { [peers] hard in
+            try peers?.flush()
+            hard.commitHint = min(hard.commitHint, end)
+            return StorageBatch(truncateAfter: end, hardState: hard)
+        }
+    }
+
+    private func commitLast(
+        recovered: HardState, _ makeBatch: @escaping @Sendable (inout HardState) throws -> StorageBatch
+    ) {
+        let job = ClosureJob { [self] in
+            var hard = (isInline ? sequence.hardState : writer.hardState) ?? recovered
             // If this write fails, the node finds the same evidence again after its next start.
-            try? log.commit([StorageBatch(hardState: hard)])
+            try? log.commit([makeBatch(&hard)])
         }
         if isInline { job.run() } else { serialQueue.schedule(job) }
+    }
+
+    /// Whether the records of peers outlive the process.
+    var keepsPeers: Bool { peers != nil }
+
+    /// Writes the records of peers in the background.
+    func save(peers bytes: [UInt8], _ urgency: PeerStore.Urgency) {
+        guard let peers, peers.submit(bytes, urgency) else { return }
+        watch?.schedule(peers)
     }
 
     /// Asks storage's queue to report that it is alive.
@@ -94,6 +124,7 @@ final class StorageAccess: @unchecked Sendable {
     func close(_ completion: @escaping @Sendable () -> Void) {
         let closer = ClosureJob { [self] in
             isOpen.withLock { $0 = false }
+            peers?.close()
             log.close()
             completion()
         }

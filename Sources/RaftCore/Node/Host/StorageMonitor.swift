@@ -2,7 +2,7 @@ import RaftMembership
 import Synchronization
 
 /// A periodic background job that checks that the data is still where the next startup will look for it, and updates
-/// the mark (rule M10).
+/// the mark and the records of peers (rule M10).
 ///
 /// It runs on its own queue. A deleted file can be written to while it is open. Without this check, a node would
 /// acknowledge writes that are lost when it stops (rule D1). Each run also tells the engine how much space the disk has
@@ -17,6 +17,7 @@ final class StorageMonitor: Job {
     /// The value of ``RaftOptions/diskReserve``.
     private let reserve: Int
     private let marked: MarkedStorage?
+    private let peers: PeerStore?
     private let snapshots: (any SnapshotStore)?
     private let newest = Mutex<SnapshotID?>(nil)
     private let serialQueue: any SerialQueue
@@ -24,10 +25,11 @@ final class StorageMonitor: Job {
     private let isUnderWay = Atomic(false)
 
     init(
-        _ storage: any LogStorage, _ environment: any RuntimeEnvironment, reserve: Int,
+        _ storage: any LogStorage, _ environment: any RuntimeEnvironment, peers: PeerStore?, reserve: Int,
         report: @escaping @Sendable (Mail) -> Void
     ) {
         self.reserve = reserve
+        self.peers = peers
         place = storage.place
         marked = storage as? MarkedStorage
         snapshots = place == nil ? nil : storage.snapshots
@@ -43,6 +45,9 @@ final class StorageMonitor: Job {
         if !isUnderWay.exchange(true, ordering: .acquiringAndReleasing) { serialQueue.schedule(self) }
     }
 
+    /// Runs another job that writes to the data directory.
+    func schedule(_ job: any Job) { serialQueue.schedule(job) }
+
     func run() {
         do {
             try place?.check()
@@ -56,11 +61,20 @@ final class StorageMonitor: Job {
             }
             if place != nil { report(.measureDisk) }
             try marked?.refresh()
+            try flushPeers()
             checkSnapshot()
         } catch {
             report(.failure(.storage(error)))
         }
         isUnderWay.store(false, ordering: .releasing)
+    }
+
+    private func flushPeers() throws {
+        do {
+            try peers?.flush()
+        } catch let error as StorageError where error.code == .full {
+            // The older records stay valid, and the next run retries.
+        }
     }
 
     /// Checks that the body of the newest snapshot exists with its size. Its readers verify the content.

@@ -51,6 +51,7 @@ package final class MarkedStorage: CompleteStorage {
     package var snapshots: (any SnapshotStore)? { inner.snapshots }
     package var place: StorageLocation? { inner.place }
     package func openCrashCounter() -> CrashCounter? { inner.openCrashCounter() }
+    package func makePeerFile() -> (any PeerFile)? { inner.makePeerFile() }
     package func whenCopied(_ action: @escaping @Sendable () -> Void) { inner.whenCopied(action) }
 
     /// The location of the mark, for messages.

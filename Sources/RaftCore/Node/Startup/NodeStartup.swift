@@ -33,6 +33,7 @@ package struct NodeStartup: Sendable {
         var store: StateStore?
         /// The highest version to which an on-disk state can be changed; nil for an in-memory state.
         var usableVersion: Int?
+        var peers: PeerStore?
     }
 
     /// Opens the storage on its own queue, so that the caller's thread does not wait for a disk.
@@ -234,11 +235,19 @@ package struct NodeStartup: Sendable {
                         + "the state machine that wrote the data")
             }
             store = try stored.map(StateStore.init(opening:))
+            let peers = storage.makePeerFile().map { PeerStore($0, of: recovered.hardState?.cluster) }
+            let isAbandoned = store != nil && peers?.recovered.isStateAbandoned == true
+            if isAbandoned { store?.disregard() }
             let applied = try store?.position(for: recovered) ?? .zero
             recovered = try Self.checkSnapshot(
                 of: recovered, in: storage, stored: applied.index, corruption: store?.corruption
             ) {
                 liveness.recovered()
+            }
+            // The log cannot be applied to a database that only counts as empty.
+            if isAbandoned, recovered.snapshot == nil, recovered.corruption?.lostSnapshot ?? .zero == .zero {
+                recovered = recovered.awaitingSnapshot(
+                    through: max(recovered.lostSnapshot, 1), "the state has entries that this node has dropped")
             }
             try Self.checkConsistency(recovered)
             let isConfirmed = try recovered.confirm(stateAt: applied)
@@ -284,7 +293,7 @@ package struct NodeStartup: Sendable {
             return Opened(
                 storage: storage, hardState: hardState, recovered: recovered,
                 guards: StateMachineGuards(crashes: crashes, replayCheck: replayCheck), store: store,
-                usableVersion: store.map(usableVersion(of:)))
+                usableVersion: store.map(usableVersion(of:)), peers: peers)
         } catch {
             store?.close()
             storage.close()

@@ -221,7 +221,7 @@ struct PeerRunsTests {
         let member = TestEngine.member(2)
         for processRun in example.seen {
             #expect(memory.evidenceOfRollback(of: member, in: processRun) == nil)
-            memory.remember(member, processRun)
+            memory.remember(member, processRun, at: .origin)
         }
         let evidence = memory.evidenceOfRollback(of: member, in: example.shown)
         #expect((evidence != nil) == (example.evidence != nil))

@@ -139,6 +139,90 @@ struct SafeguardScenarioTests {
         try await Self.expectEverywhere("new", in: cluster)
     }
 
+    @Test(
+        "A voter that was down still knows what a reverted one had, whether or not that has rebooted (M10)",
+        arguments: [false, true], [false, true])
+    func revertedBesideReturning(reboots: Bool, startsTwice: Bool) async throws {
+        let cluster = try await Self.started()
+        let (leader, reverted, lagging) = try await Self.roles(in: cluster)
+        let node = try cluster.find(reverted)
+        let copy =
+            reboots
+            ? try await Self.snapshotAndReboot(reverted, in: cluster) : node.disk.makeCopy(mark: node.mark.stored)
+        try await Self.put("later", at: leader, in: cluster)
+        try cluster.pass(.seconds(1))
+        try await cluster.kill(lagging)
+        try await Self.put("new", at: leader, in: cluster)
+        try await cluster.kill(leader)
+        try await cluster.kill(reverted)
+        cluster.core.restore(copy, on: node)
+        try await cluster.start(reverted)
+        if startsTwice {
+            try await cluster.kill(reverted)
+            try await cluster.start(reverted)
+        }
+        try await cluster.start(lagging)
+        try cluster.pass(.seconds(5))
+        #expect(cluster.core.nodes.allSatisfy { !$0.isLeader })
+
+        try await cluster.start(leader)
+        try await Self.expectEverywhere("new", in: cluster)
+    }
+
+    /// Restores two volumes from before an election and `change`, and lets the two write in the term of that election.
+    /// - Returns: The intact node, which is down.
+    private static func outvote(
+        in cluster: SimulatedScenarioCluster, after change: (_ leader: NodeID) async throws -> Void
+    ) async throws -> SimulatedNode {
+        let (intact, second, third) = try await roles(in: cluster)
+        // The first comparison of states records the established release.
+        try cluster.pass(.seconds(15))
+        let pair = try [second, third].map(cluster.find)
+        let copies = pair.map { $0.disk.makeCopy(mark: $0.mark.stored) }
+        try await cluster.kill(intact)
+        let leader = try await cluster.leader(among: [second, third])
+        try await cluster.start(intact)
+        try await change(leader)
+        try cluster.pass(.seconds(30))
+        for id in cluster.nodes { try await cluster.kill(id) }
+        cluster.core.world.fork()
+        for (node, copy) in zip(pair, copies) {
+            cluster.core.restore(copy, on: node)
+            try await cluster.start(node.id)
+        }
+        try await put("other", at: try await cluster.leader(among: [second, third]), in: cluster)
+        return try cluster.find(intact)
+    }
+
+    @Test("The only node with an acknowledged write keeps it beside two reverted voters that lead (M10, L2)")
+    func outvoted() async throws {
+        let cluster = try await Self.started()
+        let intact = try await Self.outvote(in: cluster) { try await Self.put("new", at: $0, in: cluster) }
+        let log = intact.disk.image.terms
+        try await cluster.start(intact.id)
+        try cluster.pass(.seconds(20))
+        #expect(intact.disk.image.terms == log)
+        #expect(cluster.core.world.coverage[.outvoted] > 1)
+    }
+
+    @Test(
+        "A node rejoins two reverted voters that have lost only empty entries, and skips none of their writes (M10)",
+        arguments: [false, true])
+    func outvotedWhileIdle(isStored: Bool) async throws {
+        var options = ClusterOptions()
+        options.isStored = isStored
+        let cluster = try await Self.started(options)
+        let intact = try await Self.outvote(in: cluster) { _ in }
+        try await cluster.start(intact.id)
+        try cluster.pass(.seconds(10))
+        try await Self.expectEverywhere("other", in: cluster)
+        try await cluster.kill(intact.id)
+        try await cluster.start(intact.id)
+        #expect(intact.process?.driver?.engine.log.corruption == nil)
+        try await Self.expectEverywhere("other", in: cluster)
+        #expect(cluster.core.world.coverage[.outvoted] == 1)
+    }
+
     // MARK: Learners
 
     @Test("A learner behind a slow link gets no vote while it cannot keep up, and the change ends (P7)")

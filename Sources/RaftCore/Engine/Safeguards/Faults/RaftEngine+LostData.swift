@@ -11,11 +11,12 @@ extension RaftEngine {
 
     // MARK: Peers that were rolled back (rule M10)
 
-    mutating func recordRollback(of peer: Member, evidence: String) {
+    mutating func recordRollback(of peer: Member, to logEnd: LogIndex?, evidence: String) {
         if !knownPeers.isRolledBack(peer) {
             effects.append(.trace(.peerRolledBack(peer.id, evidence: evidence)))
         }
-        knownPeers.recordRollback(of: peer, at: times.now)
+        // Entries that this node gets later were not lost in that rollback.
+        knownPeers.recordRollback(of: peer, shortLog: logEnd.flatMap { $0 < log.end ? $0 : nil }, at: times.now)
     }
 
     /// Returns whether this node neither grants a vote to a peer nor counts its vote.

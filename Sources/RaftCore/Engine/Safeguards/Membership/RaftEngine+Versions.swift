@@ -14,13 +14,16 @@ struct KnownPeers: Hashable, Sendable {
     private(set) var outdatedNotices: [NodeID: Int] = [:]
     /// The versions that connected nodes have reported in their current run.
     private(set) var versions: [NodeID: Versions] = [:]
-    /// The peers that have shown an earlier run than the one remembered, each with the time of that, until they persist
-    /// entries again (rule M10). An id occurs once, and `PeerRuns` limits their number.
+    /// The peers whose data is older than this node remembers, until they persist entries again (rule M10). An id
+    /// occurs once, and `PeerRuns` limits their number.
     private var rollbacks: [NodeID: Rollback] = [:]
+    /// The time at which this node last found a peer that was rolled back to before the end of its own log.
+    private(set) var lastShortLog = Instant.origin
 
     private struct Rollback: Hashable, Sendable {
         let incarnation: Incarnation
         let detected: Instant
+        let shortLog: LogIndex?
     }
 
     init(ownVersions: Versions) { self.ownVersions = ownVersions }
@@ -54,8 +57,17 @@ struct KnownPeers: Hashable, Sendable {
     /// Returns whether a peer was rolled back, and has not proven since that it persists entries.
     func isRolledBack(_ peer: Member) -> Bool { rollbacks[peer.id]?.incarnation == peer.incarnation }
 
-    mutating func recordRollback(of peer: Member, at now: Instant) {
-        rollbacks[peer.id] = Rollback(incarnation: peer.incarnation, detected: now)
+    var hasRollbacks: Bool { !rollbacks.isEmpty }
+
+    /// Returns the entry to which such a peer was rolled back; nil if this node had no later one, or does not know it.
+    func shortLog(of peer: Member) -> LogIndex? { isRolledBack(peer) ? rollbacks[peer.id]?.shortLog : nil }
+
+    mutating func recordRollback(of peer: Member, shortLog end: LogIndex?, at now: Instant) {
+        let lowest = [end, shortLog(of: peer)].compactMap { $0 }.min()
+        rollbacks[peer.id] = Rollback(incarnation: peer.incarnation, detected: now, shortLog: lowest)
+        if end != nil {
+            lastShortLog = now
+        }
     }
 
     /// Clears the record of a peer's rollback, unless its proof is so old that it may come from the run before the
