@@ -94,6 +94,16 @@ package struct StateAudit: Hashable, Codable, Sendable {
         verdicts.removeAll { membership.slot(of: $0.node) == nil }
     }
 
+    /// Records a node that leaves while a split is undecided, because it may take the only right state with it.
+    package mutating func recordRemoval(from previous: Membership, to next: Membership) {
+        guard isUndecided, verdicts.count < Membership.maximumMembers,
+            let node = previous.members.map(\.member.id).first(where: { next.slot(of: $0) == nil && self[$0] == nil })
+        else { return }
+        var verdict = Verdict(on: node, foundAt: decidedAt)
+        verdict.phase = .released
+        record(verdict)
+    }
+
     // MARK: Decisions of an operator
 
     /// Removes the warnings, and lifts the limits on repairs. No member leaves its quarantine.

@@ -30,7 +30,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case applyWithOtherLibrary, applyDuringSwitch, switchWithoutSync, neverEndSwitch
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
     case readInQuarantine, answerInQuarantine, sendQuarantinedState, countCopyAsVoice, forgetCopy, repairHeldState
-    case replaceUndecidedState
+    case replaceUndecidedState, ignoreBegunTransfers, repairUnsavedState, catchUpUnsavedState
+    case keepWithoutComparison, releaseWrongState, ignoreSplit, forgetRemovedState, endProbationOutside
     case spareWithoutSnapshot
     case repairAllOnKeep
     case purgeInRepair
@@ -59,7 +60,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case serveBelowMinimum, joinUndiscovered, bootstrapBesideCluster, joinBesideRival, joinByReusedAddress
     // The supervisor.
     case readyWithoutServing, failIdleLiveness, surveyWithoutTimeout, keepWithoutCompaction, neverAllowRepair
-    case stopAutopilotAfterFailure
+    case stopAutopilotAfterFailure, passUnlinkedVoter, passLearnerAsVoter, closeLastGateway
     // Versions.
     case proposeTooEarly, raiseVersionEarly
     // Snapshots.

@@ -251,6 +251,10 @@ final class Phases {
     /// Checks that the equal states of a healthy cluster are the correct ones (rule H4).
     private func requireCorrectStates() throws(Violation) {
         guard members.contains(where: hasDiverged) else { return }
+        // An operator who removes a quarantined member has chosen the state of the others.
+        let membership = configurations[0]
+        let isChosen = membership.audit.verdicts.contains { $0.phase != .released && membership.hasRemoved($0.node) }
+        guard !world.steers(.settledDivergence, if: isChosen && properties.divergence.wasAlarmInTime) else { return }
         guard !properties.divergence.wasAlarmInTime else {
             throw violation("H4", "the alarm has come in time, but all members end with a wrong state, and are healthy")
         }

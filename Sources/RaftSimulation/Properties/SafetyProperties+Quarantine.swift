@@ -105,12 +105,17 @@ extension SafetyProperties {
         }
     }
 
-    /// Returns the voters with correct states that a leader can bring up to date without a snapshot.
+    /// Returns the voters with correct states that an operator can keep: a leader can bring them up to date without a
+    /// snapshot, and none has replaced them since the finding, unless that holds for all voters.
     func correctVoters(under leader: SimulatedNode) -> [SimulatedNode] {
         let base = leader.disk.image.base
+        let membership = committedConfiguration.membership
+        let copies = membership.voters.map { nodes[$0.simulatedIndex].disk.image.snapshot?.copiedAt ?? .zero }
         return correctMembers.filter { node in
             let image = node.disk.image
-            return committedConfiguration.membership.isVoter(node.id)
+            let disputed = membership.audit.finding(against: node.id) ?? .zero
+            let isReplaced = image.snapshot?.copiedAt ?? .zero >= disputed && copies.contains { $0 < disputed }
+            return membership.isVoter(node.id) && !isReplaced
                 && (image.base.index >= base.index || image.term(at: base.index) == base.term)
         }
     }

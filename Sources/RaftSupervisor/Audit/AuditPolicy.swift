@@ -198,6 +198,8 @@ package struct AuditPolicy: Sendable {
         let previous = probationProgress.take()
         guard let from = own.status.probationFrom, own.status.leader != nil else { return nil }
         let membership = own.status.membership
+        // No comparison counts the digest of a node that is no member. That is no failure, because it may be added.
+        guard membership.slot(of: own.status.member) != nil else { return nil }
         let references = Self.references(among: members, in: membership).filter { $0.node != own.node }
         // Without its report, a voter may well be a reference.
         let unreported = Self.trustedVoters(of: membership).filter { voter in !members.contains { $0.node == voter } }

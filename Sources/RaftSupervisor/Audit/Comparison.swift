@@ -57,8 +57,11 @@ struct Comparison {
             // A member that is missing now may be the one that disagreed.
             if audit.isUndecided, ids.allSatisfy({ tally.hashes[$0] != nil || audit.isQuarantined($0) }) {
                 audit.isUndecided = false
-                // The states may agree only because a snapshot has replaced the right one, so a warning stays.
-                for member in members where member.copiedAt > audit.decidedAt && audit[member.status.node] == nil {
+                // The states may agree only because a snapshot has replaced the right one, or because its member has
+                // been removed. So a warning stays.
+                let hasRemoval = audit.verdicts.contains { $0.phase == .released && !ids.contains($0.node) }
+                let doubted = members.filter { hasRemoval || $0.copiedAt > audit.decidedAt }
+                for member in doubted where audit[member.status.node] == nil {
                     var verdict = StateAudit.Verdict(on: member.status.node, foundAt: audit.decidedAt)
                     verdict.phase = .released
                     audit.record(verdict)

@@ -101,6 +101,10 @@ struct OperatorProcedures {
         _ id: UInt64, with result: Result<Supervisor.Reply, RaftError>, _ effects: inout Effects, at now: Duration
     ) {
         update(id, &effects, at: now) { call throws(RaftError) in
+            // A comparison competes with clients and with the audit's own for a place in the node's queue.
+            if case .submit(.compare) = call.steps[0], case .failure(let error) = result, error.code == .overloaded {
+                return [.pause(.milliseconds(100))] + call.steps
+            }
             let reply = try result.get()
             return call.steps.count == 1 ? [.reply(reply)] : Array(call.steps.dropFirst())
         }

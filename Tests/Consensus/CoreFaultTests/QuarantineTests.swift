@@ -186,6 +186,18 @@ struct QuarantineTests {
         #expect(node.engine.membership.audit == audit)
     }
 
+    @Test("A leader records a member that it removes while no state has a majority (H4)", arguments: [false, true])
+    func removal(isUndecided: Bool) throws {
+        var membership = TestEngine.three
+        membership.audit.isUndecided = isUndecided
+        var node = try TestEngine.leader(1, membership, with: [2, 3])
+        node.beat([2, 3])
+        node.change(.remove(3))
+        node.settle([2, 3])
+        try #require(node.engine.membership.kind(of: 3) == nil)
+        #expect(node.engine.membership.audit.verdicts.map(\.node) == (isUndecided ? [3] : []))
+    }
+
     @Test("A leader drops a decision that rests on an outdated audit (H4)")
     func outdatedDecision() throws {
         let quarantined = membership(sources: [])

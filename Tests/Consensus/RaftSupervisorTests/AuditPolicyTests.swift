@@ -126,6 +126,20 @@ struct AuditPolicyTests {
         #expect(cluster.audit[2]?.phase == .released)
     }
 
+    @Test("A warning stays if the removal of a member has ended a divergence that had no majority (H4)")
+    func removedWhileUndecided() throws {
+        var cluster = try AuditedCluster("vl")
+        cluster.compare("ab")
+        let previous = cluster.membership
+        var remaining = try AuditedCluster("v").membership
+        remaining.audit = previous.audit
+        cluster.membership = remaining
+        cluster.membership.audit.recordRemoval(from: previous, to: remaining)
+        cluster.compare("a")
+        #expect(!cluster.audit.isUndecided)
+        #expect(cluster.audit[1]?.phase == .released)
+    }
+
     @Test("A second repair waits for a day, or for an operator (H4)", arguments: [true, false])
     func repetition(isCleared: Bool) throws {
         var cluster = try AuditedCluster()
@@ -204,13 +218,26 @@ struct AuditPolicyTests {
     @Test("A member that a repair spares takes one snapshot, so that no restart replays its log (H9)")
     func sparedSnapshot() throws { #expect(try Self.decisionsAfterKeep() == [.takeSnapshot, nil, nil]) }
 
+    /// Returns the decision of node 3, which has diverged with a new release, and knows only that it was removed.
+    private static func decisionAfterRemoval(_ options: RaftOptions = RaftOptions()) throws -> AuditPolicy.Action? {
+        var cluster = try AuditedCluster(options: options)
+        cluster.upgrade(3, to: 2)
+        cluster.compare("aab")
+        cluster.outdated[3] = try AuditedCluster("vv").membership
+        return cluster.decide(on: 3)
+    }
+
+    @Test("A node that is removed and added again stays on probation (H7)")
+    func removedOnProbation() throws { #expect(try Self.decisionAfterRemoval() == nil) }
+
     #if TestBuild
     private static let rules: [RuleCheck] = [
         (.repairAllOnKeep, { try repairedByKeep("aab", $0) == [3] }),
+        (.endProbationOutside, { try decisionAfterRemoval($0) == nil }),
         (.spareWithoutSnapshot, { try decisionsAfterKeep($0).first == .takeSnapshot }),
     ]
 
-    @Test("A kept state that harms a correct member is noticed (H9)", arguments: rules.indices)
+    @Test("A decision that harms a correct state or trusts a wrong one is noticed (H7, H9)", arguments: rules.indices)
     func caught(at position: Int) throws { try check(Self.rules[position]) }
     #endif
 

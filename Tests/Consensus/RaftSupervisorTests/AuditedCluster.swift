@@ -22,6 +22,8 @@ struct AuditedCluster {
     var hung: Set<NodeID> = []
     /// The members that have no snapshot. The others have one of all that they have applied.
     var withoutSnapshot: Set<NodeID> = []
+    /// The configurations of the members that have yet to receive the current one.
+    var outdated: [NodeID: Membership] = [:]
     var disputedEntry: LogIndex?
     var now = Duration.seconds(1)
     private(set) var index = LogIndex.zero
@@ -110,7 +112,7 @@ struct AuditedCluster {
             var status = RaftStatus(
                 member: record.member, clusterName: "a", role: id == 1 ? .leader : .follower, term: 1)
             status.leader = LeaderHint(id: 1)
-            status.membership = membership
+            status.membership = outdated[id] ?? membership
             status.isMembershipCommitted = true
             status.appliedIndex = hung.contains(id) ? .zero : index + 5
             status.snapshotIndex = withoutSnapshot.contains(id) ? .zero : status.appliedIndex

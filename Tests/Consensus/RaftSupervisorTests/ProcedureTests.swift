@@ -100,6 +100,18 @@ struct ProcedureTests {
         #expect(leader.status.membership.audit.keeps(1, of: leader.status.membership))
     }
 
+    @Test("The comparison before a choice is retried if the node is overloaded (H9)")
+    func overloadedComparison() throws {
+        var leader = try Leader()
+        leader.status.membership.audit.isUndecided = false
+        leader.status.membership.audit.record(.init(on: 3, foundAt: 5))
+        leader.begin(.keepState(of: 1))
+        _ = leader.calls.joinSurvey()
+        #expect(leader.finishSurvey() == ["compare"])
+        #expect(leader.complete(.failure(.tooManyCalls)).isEmpty)
+        #expect(leader.step { $0.advance(&$1, at: .seconds(1)) } == ["compare"])
+    }
+
     @Test("No state is replaced if the chosen one cannot be compacted (H4)")
     func failedCompaction() throws {
         var leader = try Leader()

@@ -159,7 +159,12 @@ extension Mutation {
         case .believeUnasked, .moveUnchecked: "N6"
         case .redialWithoutPause: "P5"
         case .readyWithoutServing, .failIdleLiveness, .surveyWithoutTimeout: "H6"
-        case .keepWithoutCompaction, .neverAllowRepair: "H4"
+        case .passUnlinkedVoter, .passLearnerAsVoter, .closeLastGateway: "H6"
+        case .keepWithoutCompaction, .neverAllowRepair, .releaseWrongState, .ignoreSplit: "H4"
+        case .ignoreBegunTransfers, .forgetRemovedState: "H4"
+        case .repairUnsavedState, .catchUpUnsavedState: "H10"
+        case .keepWithoutComparison: "H9"
+        case .endProbationOutside: "H7"
         case .stopAutopilotAfterFailure: "M13"
         case .recoverInTwoCommits: "Q1"
         case .stampOnlyOwn, .countPause, .countOutage, .continueOtherTerm: "K3"
@@ -183,6 +188,8 @@ extension Mutation {
             .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress, .forgetReadReplica:
             .discovery
         case .trustOneOldVoter, .endProbationWithoutReference, .keepWithoutCompaction, .neverAllowRepair: nil
+        case .releaseWrongState, .ignoreSplit, .forgetRemovedState: nil
+        case .keepWithoutComparison, .repairUnsavedState, .catchUpUnsavedState: .divergence
         default: ["C22": .poison, "H4": .divergence, "H7": .releases, "T4": .releases, "S13": .join][rule]
         }
     }
@@ -200,7 +207,11 @@ extension Mutation {
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: SimulationNeeds([.restores])
         case .forgetLaterRuns, .forgetPeersAtRestart, .ignoreShorterLog, .followRolledBackQuorum:
             SimulationNeeds([.dataLoss], faults: [.rollbackWithMark])
-        case .keepWithoutCompaction, .neverAllowRepair: SimulationNeeds([.divergence])
+        case .keepWithoutCompaction, .neverAllowRepair, .releaseWrongState, .ignoreSplit: SimulationNeeds([.divergence])
+        case .forgetRemovedState: SimulationNeeds([.divergence, .membership], faults: [.changeMembership])
+        case .passUnlinkedVoter: SimulationNeeds([.claims], faults: [.partialPartition])
+        case .passLearnerAsVoter: SimulationNeeds([.claims, .membership], faults: [.changeMembership])
+        case .closeLastGateway: SimulationNeeds([.claims], faults: [.hungMachine])
         case .readyWithoutServing: SimulationNeeds([.claims])
         case .stopAutopilotAfterFailure: SimulationNeeds([.autopilot])
         case .stepDownWithoutSuccessor: SimulationNeeds([.sharedStorage])

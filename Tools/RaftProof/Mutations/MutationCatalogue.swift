@@ -63,6 +63,8 @@ package enum MutationCatalogue {
         .appendForwardedOfOtherTerm,
         // Each costs only time or a term while a fault lasts.
         .campaignWhileHung, .preVoteWithStalledDisk,
+        // Needs a careless release on a node that is removed and added again within seconds.
+        .endProbationOutside,
         // No simulated reference crashes in a loop.
         .repeatProbation,
         // Needs the source of a repair to fail before the next comparison, beside a voter that lags.
@@ -141,7 +143,7 @@ package enum MutationCatalogue {
         .promoteUnfitLearner: "EligibilityTests",
         .repeatProbation: "EstablishedReleaseTests", .endProbationWithoutReference: "EstablishedReleaseTests",
         .purgeInRepair: "QuarantineTests",
-        .repairAllOnKeep: "AuditPolicyTests",
+        .repairAllOnKeep: "AuditPolicyTests", .endProbationOutside: "AuditPolicyTests",
         .spareWithoutSnapshot: "AuditPolicyTests",
         .promoteInDiskPause: "EligibilityTests",
         .ignoreApplyingLearner: "CatchingUpTests",

@@ -126,9 +126,10 @@ extension RaftEngine {
 
     /// Appends a configuration to this leader's log.
     mutating func append(_ next: Membership) {
-        if let cluster = hard.cluster {
-            append(entry(of: next, in: cluster))
-        }
+        guard let cluster = hard.cluster else { return }
+        var recorded = next
+        recorded.audit.recordRemoval(from: membership, to: next)
+        append(entry(of: recorded, in: cluster))
     }
 
     /// Returns a configuration as the next entry of the log.
