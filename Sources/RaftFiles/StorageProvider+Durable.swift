@@ -18,7 +18,8 @@ extension StorageProvider {
     ///   - mark: The path of the mark. Put it on a different disk from the data if possible. Its directory must exist.
     ///     When nil, `DIRECTORY.mark`.
     ///   - open: Opens the storage when the node starts. May block. The storage must not use the file names `LOCK`,
-    ///     `OWNER`, `STORAGE`, `CRASHES`, `CHECKPOINT` and `PEERS`, nor names that begin with `snapshot-`.
+    ///     `OWNER`, `STORAGE`, `CRASHES`, `CHECKPOINT`, `PEERS` and `ARCHIVER`, nor names that begin with
+    ///     `snapshot-`.
     public static func durable(
         in directory: String, named name: String, mark: String? = nil,
         open: @escaping @Sendable (_ directory: String, _ context: StorageContext) throws -> any LogStorage

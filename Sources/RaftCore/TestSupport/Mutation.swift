@@ -53,7 +53,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case ignoreApplyingLearner
     case giveUpVoteForLaterRun, trustRolledBackConfiguration, electOlderCopy
     case rejectRolledBackPeer, forgetLaterRuns, doubtIndispensableVoter, outrunVeto
-    case forgetPeersAtRestart, ignoreShorterLog, followRolledBackQuorum, stopForEmptyEntries
+    case forgetPeersAtRestart, ignoreShorterLog, followRolledBackQuorum, stopForEmptyEntries, extendRolledBackLogs
     // The autopilot and discovery.
     case promoteBesideSilent, swapRespondingVoter, removeBelowMinimum, promoteUnhealthy, promoteReturned
     case promoteUnlinked, keepUnfitVoter, demoteForSharedFault, lowerTolerance, keepCrowdedZone, forgetReadReplica

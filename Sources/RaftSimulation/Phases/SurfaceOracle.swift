@@ -61,7 +61,9 @@ struct SurfaceOracle {
         return claims.filter { $0.isGatewayOpen == false }.compactMap { claim in
             let closed = "the gateway of node \(claim.node.id) stays closed"
             guard isServedElsewhere else { return Contradiction(what: "\(closed), but no other serves") }
-            guard claim.standing.serves else { return nil }
+            // While nothing commits, a node with a full or hung disk still serves. It is unready all the same.
+            let hasDiskFault = claim.node.disk.isFull || claim.node.hungQueues.contains(.storage)
+            guard claim.standing.serves, !hasDiskFault else { return nil }
             return Contradiction(what: "\(closed), but the node serves", grace: Self.openingDelay)
         }
     }

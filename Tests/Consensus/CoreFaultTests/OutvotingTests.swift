@@ -9,7 +9,7 @@ import Testing
 struct OutvotingTests {
     /// Returns node 1 with a command at entry 2, entries of these kinds behind it, and peers that have applied all.
     private static func intact(
-        _ kinds: [EntryKind] = [.command], _ file: MemoryPeerFile = MemoryPeerFile(),
+        _ kinds: [EntryKind] = [.command], file: MemoryPeerFile = MemoryPeerFile(),
         _ options: RaftOptions = RaftOptions(), meetsPeers: Bool = true
     ) throws -> DriverBench {
         var builder = EntryBatchBuilder(firstIndex: 1)
@@ -19,7 +19,8 @@ struct OutvotingTests {
             let extensions = kind == .session ? EntryExtensions(leaderTime: 1).encode() : []
             builder.append(kind, term: 1, extensions: extensions, payload: payload)
         }
-        let bench = try DriverBench(TestEngine.three, options: options, log: builder.finish(), peers: file)
+        let bench = try DriverBench(
+            TestEngine.three, options: options, keepsSnapshots: true, log: builder.finish(), peers: file)
         for peer: UInt64 in meetsPeers ? [2, 3] : [] {
             bench.reach(peer, start: 1, logEnd: 0)
             bench.report(of: peer, start: 1, applied: bench.engine.log.last.index)
@@ -37,7 +38,7 @@ struct OutvotingTests {
     }
 
     private static func keepsCommands(_ options: RaftOptions = RaftOptions()) throws -> Bool {
-        let bench = try intact([.command, .pulse], MemoryPeerFile(), options)
+        let bench = try intact([.command, .pulse], options)
         outvote(bench)
         return try bench.failures.errors.map(\.code) == [.failed] && bench.engine.leader == nil
             && bench.storage.recover().terms.last.index == 4
@@ -49,8 +50,8 @@ struct OutvotingTests {
     @Test("It stops again after its restart, when the others have restarted with longer logs (M10)")
     func stopsAgain() throws {
         let file = MemoryPeerFile()
-        Self.outvote(try Self.intact([.command], file))
-        let restarted = try Self.intact([.command], file, meetsPeers: false)
+        Self.outvote(try Self.intact([.command], file: file))
+        let restarted = try Self.intact([.command], file: file, meetsPeers: false)
         for peer: UInt64 in [2, 3] {
             restarted.reach(peer, start: 9, logEnd: 100)
         }
@@ -59,7 +60,7 @@ struct OutvotingTests {
     }
 
     private static func dropsEmptyEntries(_ options: RaftOptions = RaftOptions()) throws -> Bool {
-        let bench = try intact([.noOp, .session, .pulse], MemoryPeerFile(), options)
+        let bench = try intact([.noOp, .session, .pulse], options)
         outvote(bench)
         return try bench.failures.errors.map(\.code) == [.amnesiac] && bench.storage.recover().terms.last.index == 2
     }
@@ -70,8 +71,8 @@ struct OutvotingTests {
     @Test("After that restart it follows them, and its doubts end (M10)")
     func rejoins() throws {
         let file = MemoryPeerFile()
-        Self.outvote(try Self.intact([.noOp], file))
-        let restarted = try Self.intact([], file, meetsPeers: false)
+        Self.outvote(try Self.intact([.noOp], file: file))
+        let restarted = try Self.intact([], file: file, meetsPeers: false)
         restarted.hear()
         restarted.report(of: 2, start: 2, stores: true, leads: 2)
         #expect(restarted.engine.leader == TestEngine.member(2))
@@ -115,6 +116,33 @@ struct OutvotingTests {
         #expect(bench.failures.errors.isEmpty)
     }
 
+    /// Returns whether a leader answers the conflict of such a voter with the entries that it lacks.
+    private static func extendsLog(of peers: [UInt64], _ options: RaftOptions = RaftOptions()) throws -> Bool {
+        let bench = try intact([.command], options)
+        let heartbeat = Heartbeat(term: 1, attempt: 1, previous: bench.engine.log.last, leaderCommit: 3, round: 1)
+        bench.receive(.heartbeat(heartbeat), from: 3)
+        for peer in peers {
+            bench.reach(peer, start: 2, logEnd: 2)
+        }
+        bench.lead(acknowledged: false)
+        try #require(bench.engine.role == .leader)
+        let progress = bench.engine.progress[2]
+        let reply = AppendReply(
+            term: bench.engine.term, attempt: progress.attempt, sequence: progress.sequence,
+            outcome: .conflict(hint: TestEngine.id(2, 1)))
+        bench.receive(.appendReply(reply), from: 3)
+        bench.settle()
+        return bench.transport.drainMessages().contains {
+            if case .appendEntries(let request) = $0 { request.previous.index == 2 } else { false }
+        }
+    }
+
+    @Test("A leader builds on the log of one restored voter, but not on those of a quorum (M10)")
+    func unverifiable() throws {
+        #expect(try Self.extendsLog(of: [3]))
+        #expect(try !Self.extendsLog(of: [2, 3]))
+    }
+
     @Test("Peers that do not tell the end of their logs are never taken for shorter (M10)")
     func earlierRelease() throws {
         let bench = try Self.intact()
@@ -142,6 +170,7 @@ struct OutvotingTests {
     private static let rules: [RuleCheck] = [
         (.followRolledBackQuorum, { try keepsCommands($0) }),
         (.stopForEmptyEntries, { try dropsEmptyEntries($0) }),
+        (.extendRolledBackLogs, { try !extendsLog(of: [2, 3], $0) }),
     ]
 
     @Test("The tests notice a node that follows such voters, or stops needlessly (M10)", arguments: rules.indices)

@@ -100,6 +100,19 @@ struct PeerRecordTests {
         }
     }
 
+    @Test(
+        "A doubt is dropped if a release that ignores the file has run in between (M10)",
+        arguments: [(1, true), (2, false)] as [(UInt64, Bool)])
+    func otherRelease(lastStart: UInt64, isKept: Bool) throws {
+        let file = MemoryPeerFile()
+        try Self.informed(file).reach(2, start: 5, logEnd: 3)
+        var hard = HardState(
+            cluster: TestEngine.cluster, member: TestEngine.member(1), startCounter: lastStart, term: 1)
+        #expect(PeerStore(file, after: hard).recovered.hasFindings == isKept)
+        hard.startCounter += 1
+        #expect(PeerStore(file, after: hard).recovered.hasFindings == isKept)
+    }
+
     @Test("The records of another cluster do not count, so that a recovery ends every doubt (M10, Q1)")
     func otherCluster() throws {
         let file = MemoryPeerFile()

@@ -162,6 +162,16 @@ struct CopiedVolumeTests {
         await bench.one.stop()
     }
 
+    @Test("A node that has restarted still rejects a copy while the original is down", arguments: Sender.fileCopies)
+    func afterOwnRestart(copy: Sender) async throws {
+        let bench = try await Bench()
+        bench.one.recorder.remember(Sender.original.run, of: Sender.original.member)
+        try await bench.missOriginal()
+        #expect(try bench.connect(copy) == nil)
+        #expect(try bench.connect(.restarted) != nil)
+        await bench.one.stop()
+    }
+
     @Test("A copy at an alternative address does not displace the original at the recorded one")
     func alternative() async throws {
         let bench = try await Bench()

@@ -192,6 +192,20 @@ struct GoldenTests {
         #expect(decoded == hello)
     }
 
+    @Test(
+        "The end of the log takes only the six bytes of a hello that 0.1.0 ignores (M10)",
+        arguments: [
+            (0, [0, 0, 0, 0, 0, 0x80]), (0x0102_0304_0506, [6, 5, 4, 3, 2, 0x81]), (1 << 47, [1, 0, 1, 0, 0, 0]),
+        ] as [(UInt64, [UInt8])])
+    func logEnd(index: UInt64, field: [UInt8]) throws {
+        var hello = Hello(identity: NodeIdentity(clusterName: "demo", cluster: .sample, member: Self.from), expected: 2)
+        let unknown = hello.encode()
+        hello.processRun.logEnd = LogIndex(index)
+        #expect(hello.encode() == unknown.dropLast(7) + field + [0])
+        let decoded = try hello.encode().withUnsafeBytes(Hello.decode)
+        #expect(decoded.processRun.logEnd == (index < 1 << 47 ? LogIndex(index) : nil))
+    }
+
     @Test("Rejections")
     func rejection() throws {
         let rejection = HandshakeRejection(.clusterName, "it belongs to the cluster “a”, this node to “b”", node: 2)

@@ -54,6 +54,20 @@ struct DataDirectoryTests {
         #expect(try start().count == 0)
     }
 
+    @Test("The file of peers is created by its first write, and is then overwritten in place (M10)")
+    func peers() throws {
+        let storage = try place.open()
+        defer { storage.close() }
+        let file = try #require(storage.makePeerFile())
+        #expect(try file.read().isEmpty)
+        try file.write([1, 2, 3])
+        let identity = Platform.identity(ofFileAt: place.data + "/PEERS")
+        try file.write([4])
+        try file.synchronize()
+        #expect(try storage.makePeerFile()?.read() == [4] + repeatElement(0, count: 4095))
+        #expect(Platform.identity(ofFileAt: place.data + "/PEERS") == identity)
+    }
+
     @Test(
         "The memory limit is the lowest of a cgroup and its parents, in both versions (C12)",
         arguments: [("0::/a/b", "", "memory.max"), ("4:memory:/a/b", "/memory", "memory.limit_in_bytes")])

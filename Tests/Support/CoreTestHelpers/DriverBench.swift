@@ -48,9 +48,11 @@ final class DriverBench {
         let engine = RaftEngine(arguments)
         var startup = NodeStartup(node: NodeID(id), clusterName: "test", options: options)
         startup.tracer = tracer
+        var earlier = hard
+        earlier.startCounter -= 1
         let host = NodeHost(
             startup, engine, storage: storage, storageQueue: environment.storage,
-            peers: peers.map { PeerStore($0, of: TestEngine.cluster) }, transport: transport, environment: environment)
+            peers: peers.map { PeerStore($0, after: earlier) }, transport: transport, environment: environment)
         driver = Driver(machine, engine, on: host, guards: StateMachineGuards(crashes: crashes), tracer: tracer) {
             [failures] in failures.append(.failure($0))
         }

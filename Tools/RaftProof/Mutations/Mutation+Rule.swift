@@ -72,6 +72,7 @@ extension Mutation {
         case .giveUpVoteForLaterRun, .trustRolledBackConfiguration, .electOlderCopy: "M10"
         case .rejectRolledBackPeer, .forgetLaterRuns, .doubtIndispensableVoter: "M10"
         case .forgetPeersAtRestart, .ignoreShorterLog, .followRolledBackQuorum, .stopForEmptyEntries: "M10"
+        case .extendRolledBackLogs: "M10"
         case .outrunVeto: "V19"
         case .serveRestoreAtOnce: "M12"
         case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned,
@@ -254,7 +255,7 @@ extension Mutation {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
             .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
-            .outrunVeto, .leadWithoutDialling, .skipDiskProbe, .stopForEmptyEntries,
+            .outrunVeto, .leadWithoutDialling, .skipDiskProbe, .stopForEmptyEntries, .extendRolledBackLogs,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

@@ -16,7 +16,7 @@ package enum MutationCatalogue {
         // A node that lost data is kept out before a leader could notice it (rule M10).
         .keepSuspectInQuorum,
         // A run ends once restored voters have elected a leader that lacks entries, and none was the only voter.
-        .stopForEmptyEntries,
+        .stopForEmptyEntries, .extendRolledBackLogs,
         .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy, .outrunVeto,
         // The requests of this leader always prove a follower's whole log. Those of another leader may not.
         .commitUnverified,
@@ -130,6 +130,7 @@ package enum MutationCatalogue {
         .trustRolledBackConfiguration: "RollbackTests", .electOlderCopy: "RollbackTests",
         .forgetPeersAtRestart: "PeerRecordTests", .ignoreShorterLog: "PeerRecordTests",
         .followRolledBackQuorum: "OutvotingTests", .stopForEmptyEntries: "OutvotingTests",
+        .extendRolledBackLogs: "OutvotingTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",

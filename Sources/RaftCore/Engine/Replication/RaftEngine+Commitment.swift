@@ -25,6 +25,7 @@ extension RaftEngine {
                 markSuspect(slot)
                 return
             }
+            if replaceLogIfUnverifiable(of: slot, endingAt: hint.index) { return }
             restartReplication(to: slot, from: log.lastPossibleMatch(with: hint).next)
         }
     }

@@ -10,7 +10,7 @@ package protocol PeerFile: Sendable {
     func synchronize() throws
 }
 
-/// What a node knows of one peer, by which it notices that the peer's data was rolled back (rule M10).
+/// A node's knowledge of one peer, by which it notices that the peer's data was rolled back (rule M10).
 package struct PeerRecord: Hashable, Sendable {
     /// The last run that has answered at the peer's address. The file has neither its versions nor its log's end.
     package var run: ProcessRun
@@ -29,13 +29,23 @@ package struct PeerRecord: Hashable, Sendable {
 /// of its own. The checksum also covers the cluster's identity, so that nothing is valid after a recovery (rule Q1).
 /// `DiskFormat.md` describes the bytes.
 package struct PeerRecords: Hashable, Sendable {
+    /// The action of this node after voters that were rolled back had elected a leader.
+    enum Outcome: UInt8 {
+        case none
+        /// It has dropped entries that its state on disk has applied, so a snapshot must replace that.
+        case abandonedState
+        /// It has stopped with entries that may exist nowhere else, and must not take part again.
+        case keptEntries
+    }
+
     private static let magic: UInt32 = 0x5245_5052
     private static let format: UInt32 = 1
     private static let slotBytes = 128
 
     package var peers: [Member: PeerRecord] = [:]
-    /// Whether the state on disk has applied entries that this node has dropped, so that a snapshot must replace it.
-    var isStateAbandoned = false
+    /// The start counter of the process that has written the file.
+    var startCounter: UInt64 = 0
+    var outcome = Outcome.none
 
     init() {}
 
@@ -53,7 +63,8 @@ package struct PeerRecords: Hashable, Sendable {
         readSlot(0) { header in
             guard try header.read() == Self.magic, try header.read() == Self.format else { return }
             count = min(Int(try header.read(UInt32.self)), bytes.count / Self.slotBytes)
-            isStateAbandoned = try header.readBool()
+            startCounter = try header.read()
+            outcome = Outcome(rawValue: try header.read()) ?? .none
         }
         for position in 0..<count {
             readSlot(position + 1) { slot in
@@ -70,13 +81,22 @@ package struct PeerRecords: Hashable, Sendable {
         }
     }
 
+    /// Whether the records have a conclusion that a later event can outdate.
+    var hasFindings: Bool { outcome != .none || peers.values.contains(where: \.isDoubted) }
+
+    mutating func forgetFindings() {
+        outcome = .none
+        peers = peers.filter { !$0.value.isDoubted }
+    }
+
     /// Returns the bytes of the file, with the records of `members` in that order.
     func encoded(for members: [Member], of cluster: ClusterID) -> [UInt8] {
         var header = ByteWriter(capacity: Self.slotBytes)
         header.write(Self.magic)
         header.write(Self.format)
         header.write(UInt32(members.count { peers[$0] != nil }))
-        header.writeBool(isStateAbandoned)
+        header.write(startCounter)
+        header.write(outcome.rawValue)
         var bytes = Self.seal(header.bytes, for: cluster)
         for member in members {
             guard let record = peers[member] else { continue }

@@ -12,6 +12,8 @@ import RaftTracing
 // index, because a follower learns late that an entry is committed. This node ignores a short leader as long as short
 // voters could have elected it, and stops once it knows that they are a quorum.
 //
+// If this node is elected before it has seen their leader, `replaceLogIfUnverifiable` keeps the histories apart.
+//
 // Every conclusion rests on a report that was made after the last short peer was found. A process that was paused
 // first reads what its peers have sent before their rollback.
 extension Driver {
@@ -57,7 +59,7 @@ extension Driver {
     /// Returns whether `leader` is short, and so are enough voters to elect it, or they have not shown otherwise.
     private func mayLeadOtherHistory(_ leader: Member) -> Bool {
         guard engine.knownPeers.shortLog(of: leader) != nil else { return false }
-        return hasQuorumOfOthers { engine.knownPeers.shortLog(of: $0) != nil || freshReport(of: $0) == nil }
+        return engine.hasQuorumOfOthers { engine.knownPeers.shortLog(of: $0) != nil || freshReport(of: $0) == nil }
     }
 
     /// Returns the lowest entry after which a quorum has lost everything; nil if the short voters are no quorum.
@@ -66,15 +68,7 @@ extension Driver {
     private func endOfShortQuorum() -> LogIndex? {
         func end(of voter: Member) -> LogIndex? { host.doubts(voter) ? engine.knownPeers.shortLog(of: voter) : nil }
         let ends = engine.membership.members.compactMap { end(of: $0.member) }.sorted()
-        return ends.first { limit in hasQuorumOfOthers { end(of: $0).map { $0 <= limit } ?? false } }
-    }
-
-    private func hasQuorumOfOthers(where isCounted: (Member) -> Bool) -> Bool {
-        let membership = engine.membership
-        return membership.quorum.isSatisfied { slot in
-            let voter = membership.members[slot].member
-            return voter != engine.member && isCounted(voter)
-        }
+        return ends.first { limit in engine.hasQuorumOfOthers { end(of: $0).map { $0 <= limit } ?? false } }
     }
 
     /// Stops this node. If the quorum has lost nothing of value, the node drops these entries too, and can rejoin.
@@ -87,10 +81,9 @@ extension Driver {
             let reason = "\(finding); none of them changes anything, so it drops them, and rejoins after a restart"
             return fail(NodeFailure(reason, as: .nodeOutdated, code: .amnesiac, cause: .amnesiac))
         }
-        let reason =
-            "\(finding), which may be the only copy of acknowledged writes: to keep them, stop all nodes, and run the "
-            + "command recover on this one; to give them up, stop this node, and move \(host.dataLocation) away"
-        fail(NodeFailure(reason, as: .nodeFenced))
+        host.record(.keptEntries, engine)
+        host.storage.flushPeers()
+        fail(NodeFailure("\(finding), \(NodeFailure.adviceOnOutvoted(data: host.dataLocation))", as: .nodeFenced))
     }
 
     /// Returns whether the durable entries after `end` are known to change nothing. It may block, which is acceptable
@@ -99,14 +92,39 @@ extension Driver {
         guard engine.log.corruption == nil, end >= max(engine.newestSnapshot, engine.log.base.index) else {
             return false
         }
-        var next = end.next
-        while next <= engine.log.flushed {
-            guard let batch = try? host.storedEntries(in: next..<engine.log.flushed.next, maxBytes: Self.scanBytes),
-                (0..<batch.count).allSatisfy(batch.changesNothing(at:))
+        var later: [Membership] = []
+        let isEmpty = scanLog(after: end, through: engine.log.flushed) { batch, position in
+            guard let membership = batch.membership(at: position) else { return batch.changesNothing(at: position) }
+            later.append(membership)
+            return true
+        }
+        guard isEmpty, !later.isEmpty else { return isEmpty }
+        var earlier = engine.snapshots.newest?.configuration.membership
+        let isRead = scanLog(after: engine.log.base.index, through: end) { batch, position in
+            earlier = batch.membership(at: position) ?? earlier
+            return true
+        }
+        return isRead && later.allSatisfy { earlier?.differsOnlyInEstablishedRelease(from: $0) == true }
+    }
+
+    /// Returns whether these entries can be read, and `accepts` returns true for each.
+    private func scanLog(after start: LogIndex, through end: LogIndex, accepts: (EntryBatch, Int) -> Bool) -> Bool {
+        var next = start.next
+        while next <= end {
+            guard let batch = try? host.storedEntries(in: next..<end.next, maxBytes: Self.scanBytes),
+                (0..<batch.count).allSatisfy({ accepts(batch, $0) })
             else { return false }
             next = batch.lastIndex.next
         }
         return true
+    }
+}
+
+extension NodeFailure {
+    /// Returns the end of a sentence about the entries of an outvoted node, with the operator's choices.
+    static func adviceOnOutvoted(data path: String) -> String {
+        "which may be the only copy of acknowledged writes: to keep them, stop all nodes, and run the command recover "
+            + "on this one; to give them up, stop this node, and move \(path) away"
     }
 }
 
@@ -115,5 +133,21 @@ extension EntryBatch {
     fileprivate func changesNothing(at position: Int) -> Bool {
         let kind = kind(at: position)
         return kind == .noOp || kind == .pulse || kind == .session && controlCommand(at: position)?.comparison != nil
+    }
+
+    fileprivate func membership(at position: Int) -> Membership? {
+        guard kind(at: position) == .configuration else { return nil }
+        return withPayload(at: position) { try? MembershipCodec.decode($0).membership }
+    }
+}
+
+extension Membership {
+    /// Returns whether `other` only records the result of a comparison without findings, which the next one repeats.
+    fileprivate func differsOnlyInEstablishedRelease(from other: Membership) -> Bool {
+        var same = self
+        same.audit.establishedRelease = other.audit.establishedRelease
+        same.audit.unanimousAt = other.audit.unanimousAt
+        same.audit.decidedAt = other.audit.decidedAt
+        return same == other
     }
 }

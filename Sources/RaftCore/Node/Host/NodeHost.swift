@@ -217,11 +217,17 @@ package final class NodeHost: @unchecked Sendable {
 
     /// Records how far a peer has applied the log, and whether a snapshot has replaced this node's abandoned state.
     func recordProgress(of peer: Member, in report: StandingReport, _ engine: inout RaftEngine) {
-        if engine.appliedIndex > .zero, runs.setStateAbandoned(false) {
-            savePeers(.now, engine)
+        if engine.appliedIndex > .zero, runs.outcome == .abandonedState {
+            record(.none, engine)
         }
         guard let earlier = runs.recordProgress(of: peer, in: report) else { return }
         savePeers(engine.log.hasOnlyPulses(after: earlier, through: report.appliedIndex) ? .none : .soon, engine)
+    }
+
+    /// Records what this node has done after it was outvoted, for its next start.
+    func record(_ outcome: PeerRecords.Outcome, _ engine: RaftEngine) {
+        runs.record(outcome)
+        savePeers(.now, engine)
     }
 
     private func savePeers(_ urgency: PeerStore.Urgency, _ engine: RaftEngine) {
@@ -239,8 +245,7 @@ package final class NodeHost: @unchecked Sendable {
     func dropEntries(after end: LogIndex, _ engine: RaftEngine) -> Bool {
         if engine.snapshots.isStored {
             guard storage.keepsPeers else { return false }
-            _ = runs.setStateAbandoned(true)
-            savePeers(.now, engine)
+            record(.abandonedState, engine)
         }
         storage.truncateLast(after: end, recovered: recoveredHardState)
         return true

@@ -22,7 +22,11 @@ final class PeerRuns: Sendable {
     /// accepted.
     private static let capacity = 1024
 
-    init(own: ProcessRun, records: PeerRecords = PeerRecords()) { state = Mutex(State(own: own, records: records)) }
+    init(own: ProcessRun, records: PeerRecords = PeerRecords()) {
+        var records = records
+        records.startCounter = own.startCounter
+        state = Mutex(State(own: own, records: records))
+    }
 
     var own: ProcessRun { state.withLock { $0.own } }
     var records: PeerRecords { state.withLock { $0.records } }
@@ -53,10 +57,9 @@ final class PeerRuns: Sendable {
 
     func record(of member: Member) -> PeerRecord? { state.withLock { $0.records.peers[member] } }
 
-    /// Records whether the state on disk is abandoned, and returns whether that is a change.
-    func setStateAbandoned(_ isAbandoned: Bool) -> Bool {
-        state.withLock { exchange(&$0.records.isStateAbandoned, with: isAbandoned) != isAbandoned }
-    }
+    var outcome: PeerRecords.Outcome { state.withLock { $0.records.outcome } }
+
+    func record(_ outcome: PeerRecords.Outcome) { state.withLock { $0.records.outcome = outcome } }
 
     func recordRejection(of id: NodeID, at now: Instant) { state.withLock { $0.rejections[id] = now } }
 

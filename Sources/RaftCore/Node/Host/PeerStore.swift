@@ -29,11 +29,25 @@ final class PeerStore: Job {
     private let file: Mutex<(any PeerFile)?>
     private let pending = Mutex(Pending())
 
-    /// Reads the file. Blocks for as long as the disk does.
-    init(_ file: any PeerFile, of cluster: ClusterID?) {
-        let bytes = (try? file.read()) ?? []
-        recovered = cluster.map { PeerRecords(decoding: bytes, of: $0) } ?? PeerRecords()
+    /// Reads the file for the start that follows `hardState`. Blocks for as long as the disk does.
+    ///
+    /// Release 0.1.0 ignores the file, and what it did may have outdated the findings. So each start that keeps
+    /// findings records its counter, and they are dropped if one has not.
+    init(_ file: any PeerFile, after hardState: HardState?) {
         self.file = Mutex(file)
+        guard let hardState, let cluster = hardState.cluster else {
+            recovered = PeerRecords()
+            return
+        }
+        var records = PeerRecords(decoding: (try? file.read()) ?? [], of: cluster)
+        if records.startCounter < hardState.startCounter {
+            records.forgetFindings()
+        }
+        records.startCounter = hardState.startCounter + 1
+        recovered = records
+        guard records.hasFindings else { return }
+        _ = submit(records.encoded(for: records.peers.keys.sorted(), of: cluster), .now)
+        run()
     }
 
     /// Replaces the content that is due, and returns whether the caller must schedule this job.

@@ -98,6 +98,9 @@ final class StorageAccess: @unchecked Sendable {
     /// Whether the records of peers outlive the process.
     var keepsPeers: Bool { peers != nil }
 
+    /// Makes the records of peers durable, if the disk allows it. It blocks, so it is only for a node that stops next.
+    func flushPeers() { try? peers?.flush() }
+
     /// Writes the records of peers in the background.
     func save(peers bytes: [UInt8], _ urgency: PeerStore.Urgency) {
         guard let peers, peers.submit(bytes, urgency) else { return }

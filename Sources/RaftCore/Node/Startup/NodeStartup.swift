@@ -235,8 +235,15 @@ package struct NodeStartup: Sendable {
                         + "the state machine that wrote the data")
             }
             store = try stored.map(StateStore.init(opening:))
-            let peers = storage.makePeerFile().map { PeerStore($0, of: recovered.hardState?.cluster) }
-            let isAbandoned = store != nil && peers?.recovered.isStateAbandoned == true
+            let peers = storage.makePeerFile().map { PeerStore($0, after: recovered.hardState) }
+            // It could be elected by the voters that have another history (rule M10).
+            guard peers?.recovered.outcome != .keptEntries else {
+                throw StorageError(
+                    .amnesiac,
+                    "this node has stopped beside voters whose data was rolled back, and has entries that they lack, "
+                        + NodeFailure.adviceOnOutvoted(data: storage.place?.path ?? "its data"))
+            }
+            let isAbandoned = store != nil && peers?.recovered.outcome == .abandonedState
             if isAbandoned { store?.disregard() }
             let applied = try store?.position(for: recovered) ?? .zero
             recovered = try Self.checkSnapshot(

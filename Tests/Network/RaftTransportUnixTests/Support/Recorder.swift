@@ -16,6 +16,8 @@ final class Recorder: TransportReceiver {
         var present: Set<NodeID> = []
         var future: [NodeID] = []
         var processRun = ProcessRun.unknown
+        /// The runs that an earlier process of this node has reached.
+        var remembered: [Member: ProcessRun] = [:]
         var rejectedNodes: [NodeID: String] = [:]
         var peerRuns: [ProcessRun] = []
         var rejections: [String] = []
@@ -50,6 +52,8 @@ final class Recorder: TransportReceiver {
     func namesakesChanged(_ namesakes: [Namesake]) { state.withLock { $0.namesakes = namesakes } }
 
     func set(processRun: ProcessRun) { state.withLock { $0.processRun = processRun } }
+    func remember(_ run: ProcessRun, of member: Member) { state.withLock { $0.remembered[member] = run } }
+    func lastSeen(of member: Member) -> ProcessRun? { state.withLock { $0.remembered[member] } }
     func reject(_ id: NodeID, _ reason: String) { state.withLock { $0.rejectedNodes[id] = reason } }
 
     func received(_ envelopes: [Envelope]) {

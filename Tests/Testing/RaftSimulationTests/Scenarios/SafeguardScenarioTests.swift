@@ -175,8 +175,6 @@ struct SafeguardScenarioTests {
         in cluster: SimulatedScenarioCluster, after change: (_ leader: NodeID) async throws -> Void
     ) async throws -> SimulatedNode {
         let (intact, second, third) = try await roles(in: cluster)
-        // The first comparison of states records the established release.
-        try cluster.pass(.seconds(15))
         let pair = try [second, third].map(cluster.find)
         let copies = pair.map { $0.disk.makeCopy(mark: $0.mark.stored) }
         try await cluster.kill(intact)
@@ -200,9 +198,35 @@ struct SafeguardScenarioTests {
         let intact = try await Self.outvote(in: cluster) { try await Self.put("new", at: $0, in: cluster) }
         let log = intact.disk.image.terms
         try await cluster.start(intact.id)
-        try cluster.pass(.seconds(20))
+        try cluster.pass(.seconds(10))
+        #expect(cluster.core.world.coverage[.outvoted] == 1)
+        // Its log is the longer one, so the other voter would elect it.
+        try await cluster.kill(try await cluster.leader(among: cluster.nodes.filter { $0 != intact.id }))
+        try cluster.pass(.seconds(10))
         #expect(intact.disk.image.terms == log)
-        #expect(cluster.core.world.coverage[.outvoted] > 1)
+        #expect(!intact.isUp)
+    }
+
+    @Test(
+        "A node that is elected by two reverted voters mixes none of their entries with its own (M10)",
+        arguments: [false, true])
+    func electedByRevertedPair(isStored: Bool) async throws {
+        var options = ClusterOptions()
+        options.isStored = isStored
+        let cluster = try await Self.started(options)
+        let intact = try await Self.outvote(in: cluster) { try await Self.put("new", at: $0, in: cluster) }
+        let pair = cluster.core.nodes.filter { $0 !== intact }
+        try await Self.put("other", at: try await cluster.leader(among: pair.map(\.id)), in: cluster)
+        for node in pair { try await cluster.kill(node.id) }
+        try #require(pair.allSatisfy { $0.disk.image.last.term == intact.disk.image.last.term })
+        for id in cluster.nodes { try await cluster.start(id) }
+        try await cluster.advance("all have the intact node's state") {
+            pair.allSatisfy { $0.disk.image.last >= intact.disk.image.last } && intact.isLeader
+        }
+        try cluster.pass(.seconds(1))
+        for id in cluster.nodes {
+            #expect(try await cluster.contents(of: id)["key"] == "new")
+        }
     }
 
     @Test(

@@ -17,6 +17,36 @@ extension RaftEngine {
         }
         // Entries that this node gets later were not lost in that rollback.
         knownPeers.recordRollback(of: peer, shortLog: logEnd.flatMap { $0 < log.end ? $0 : nil }, at: times.now)
+        let short = others.filter { knownPeers.shortLog(of: $0) != nil }
+        guard hasQuorumOfOthers(where: short.contains) else { return }
+        for member in short {
+            knownPeers.markUnverifiable(member)
+        }
+    }
+
+    /// Returns whether the voters for which `isCounted` returns true are a quorum without this node.
+    func hasQuorumOfOthers(where isCounted: (Member) -> Bool) -> Bool {
+        quorum.isSatisfied { $0 != ownSlot && isCounted(membership.members[$0].member) }
+    }
+
+    /// Replaces the log of a peer that was rolled back together with a quorum, and returns whether that has begun.
+    ///
+    /// These voters may have run in the meantime, and used a term again. Their entries would then pass the consistency
+    /// check, and the rest of this log would be applied on top of another history. Nothing shows whether they have, so
+    /// they get a snapshot from beyond their logs.
+    /// - Parameter end: The last entry of the peer's log that may match.
+    mutating func replaceLogIfUnverifiable(of slot: Int, endingAt end: LogIndex) -> Bool {
+        guard knownPeers.isUnverifiable(peers[slot].member), peers[slot].matchIndex == .zero, end < commitIndex,
+            eligibility.hasIntactState, !snapshots.isImpossible
+        else { return false }
+        if !canResumeSnapshotTransfer(to: slot, through: end.next), appliedIndex > end {
+            beginSnapshotTransfer(to: slot, through: end.next)
+        }
+        // Otherwise the snapshot is not ready, and the next probe leads here again.
+        if canResumeSnapshotTransfer(to: slot, through: end.next) {
+            offerSnapshot(to: slot)
+        }
+        return true
     }
 
     /// Returns whether this node neither grants a vote to a peer nor counts its vote.

@@ -24,6 +24,8 @@ struct KnownPeers: Hashable, Sendable {
         let incarnation: Incarnation
         let detected: Instant
         let shortLog: LogIndex?
+        /// Whether it has belonged to a quorum of peers with a short log, which may have begun another history.
+        var isUnverifiable: Bool
     }
 
     init(ownVersions: Versions) { self.ownVersions = ownVersions }
@@ -62,9 +64,15 @@ struct KnownPeers: Hashable, Sendable {
     /// Returns the entry to which such a peer was rolled back; nil if this node had no later one, or does not know it.
     func shortLog(of peer: Member) -> LogIndex? { isRolledBack(peer) ? rollbacks[peer.id]?.shortLog : nil }
 
+    /// Returns whether a peer may have other entries than this node with the same index and term.
+    func isUnverifiable(_ peer: Member) -> Bool { isRolledBack(peer) && rollbacks[peer.id]?.isUnverifiable == true }
+
+    mutating func markUnverifiable(_ peer: Member) { rollbacks[peer.id]?.isUnverifiable = true }
+
     mutating func recordRollback(of peer: Member, shortLog end: LogIndex?, at now: Instant) {
         let lowest = [end, shortLog(of: peer)].compactMap { $0 }.min()
-        rollbacks[peer.id] = Rollback(incarnation: peer.incarnation, detected: now, shortLog: lowest)
+        rollbacks[peer.id] = Rollback(
+            incarnation: peer.incarnation, detected: now, shortLog: lowest, isUnverifiable: isUnverifiable(peer))
         if end != nil {
             lastShortLog = now
         }
