@@ -113,6 +113,15 @@ struct PeerRecordTests {
         #expect(PeerStore(file, after: hard).recovered.hasFindings == isKept)
     }
 
+    @Test("So it is if that release has begun a new incarnation, whose start counter is lower (M10)")
+    func otherIncarnation() throws {
+        let file = MemoryPeerFile()
+        try Self.informed(file).reach(2, start: 5, logEnd: 3)
+        var hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), startCounter: 1, term: 1)
+        hard.beginNewIncarnation(as: hard.member.incarnation.next(random: 1))
+        #expect(!PeerStore(file, after: hard).recovered.hasFindings)
+    }
+
     @Test("The records of another cluster do not count, so that a recovery ends every doubt (M10, Q1)")
     func otherCluster() throws {
         let file = MemoryPeerFile()

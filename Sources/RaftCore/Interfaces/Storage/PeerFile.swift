@@ -28,7 +28,7 @@ package struct PeerRecord: Hashable, Sendable {
 /// The file is overwritten in place. So each part has a slot of its own, which never crosses a sector, and a checksum
 /// of its own. The checksum also covers the cluster's identity, so that nothing is valid after a recovery (rule Q1).
 /// `DiskFormat.md` describes the bytes.
-package struct PeerRecords: Hashable, Sendable {
+package struct PeerRecords: Sendable {
     /// The action of this node after voters that were rolled back had elected a leader.
     enum Outcome: UInt8 {
         case none
@@ -43,8 +43,8 @@ package struct PeerRecords: Hashable, Sendable {
     private static let slotBytes = 128
 
     package var peers: [Member: PeerRecord] = [:]
-    /// The start counter of the process that has written the file.
-    var startCounter: UInt64 = 0
+    /// The incarnation and the start counter of the process that has written the file.
+    var writer = (incarnation: Incarnation.unknown, startCounter: UInt64(0))
     var outcome = Outcome.none
 
     init() {}
@@ -63,7 +63,7 @@ package struct PeerRecords: Hashable, Sendable {
         readSlot(0) { header in
             guard try header.read() == Self.magic, try header.read() == Self.format else { return }
             count = min(Int(try header.read(UInt32.self)), bytes.count / Self.slotBytes)
-            startCounter = try header.read()
+            writer = (Incarnation(try header.readBounded()), try header.read())
             outcome = Outcome(rawValue: try header.read()) ?? .none
         }
         for position in 0..<count {
@@ -95,7 +95,8 @@ package struct PeerRecords: Hashable, Sendable {
         header.write(Self.magic)
         header.write(Self.format)
         header.write(UInt32(members.count { peers[$0] != nil }))
-        header.write(startCounter)
+        header.write(writer.incarnation.rawValue)
+        header.write(writer.startCounter)
         header.write(outcome.rawValue)
         var bytes = Self.seal(header.bytes, for: cluster)
         for member in members {

@@ -232,7 +232,9 @@ package final class NodeHost: @unchecked Sendable {
 
     private func savePeers(_ urgency: PeerStore.Urgency, _ engine: RaftEngine) {
         guard storage.keepsPeers, let cluster = engine.hard.cluster, !engine.membership.isEmpty else { return }
-        storage.save(peers: runs.records.encoded(for: engine.membership.members.map(\.member), of: cluster), urgency)
+        var records = runs.records
+        records.writer = (engine.member.incarnation, engine.hard.startCounter)
+        storage.save(peers: records.encoded(for: engine.membership.members.map(\.member), of: cluster), urgency)
     }
 
     // MARK: Lost data

@@ -23,8 +23,6 @@ final class PeerRuns: Sendable {
     private static let capacity = 1024
 
     init(own: ProcessRun, records: PeerRecords = PeerRecords()) {
-        var records = records
-        records.startCounter = own.startCounter
         state = Mutex(State(own: own, records: records))
     }
 

@@ -40,10 +40,11 @@ final class PeerStore: Job {
             return
         }
         var records = PeerRecords(decoding: (try? file.read()) ?? [], of: cluster)
-        if records.startCounter < hardState.startCounter {
+        let incarnation = hardState.member.incarnation
+        if records.writer.incarnation != incarnation || records.writer.startCounter < hardState.startCounter {
             records.forgetFindings()
         }
-        records.startCounter = hardState.startCounter + 1
+        records.writer = (incarnation, hardState.startCounter + 1)
         recovered = records
         guard records.hasFindings else { return }
         _ = submit(records.encoded(for: records.peers.keys.sorted(), of: cluster), .now)
