@@ -120,6 +120,7 @@ struct SlownessTests {
         let leader = try await story.cluster.leader()
         try story.cluster.slowDisk(of: leader, by: .milliseconds(900))
         _ = try await story.cluster.perform(.put("key", "value"), at: nil, as: 0)
+        try story.cluster.slowDisk(of: leader, by: .zero)
         try story.cluster.pass(.seconds(10))
         #expect(story.count("is slow") == 0 && story.count("transfers leadership") == 0)
     }
