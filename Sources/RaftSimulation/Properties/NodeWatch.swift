@@ -17,6 +17,9 @@ final class NodeWatch: EngineProbe, MachineWatcher {
 
     private init(process: SimulatedProcess) { self.process = process }
 
+    /// Whether the properties of one history still apply to this process.
+    private var isWatching: Bool { !process.isDead && !process.cluster.world.isForked }
+
     static func of(_ process: SimulatedProcess) -> NodeWatch {
         if let watch = process.watch { return watch }
         let watch = NodeWatch(process: process)
@@ -27,7 +30,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     func created(with arguments: EngineArguments) { replay = EngineReplay(arguments) }
 
     func stepped(_ engine: RaftEngine, _ input: Input) {
-        guard !process.isDead else { return }
+        guard isWatching else { return }
         if let divergence = replay?.divergence(from: engine, after: input) {
             fail("K5", "node \(process.node.id), after \(input): \(divergence)")
         }
@@ -49,12 +52,12 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     }
 
     func libraryChanged(to use: LibraryUse?) {
-        guard !process.isDead, let use else { return }
+        guard isWatching, let use else { return }
         process.cluster.properties.checkSync(of: use, on: process.node)
     }
 
     func willPersist(_ batch: StorageBatch) {
-        guard !process.isDead else { return }
+        guard isWatching else { return }
         process.node.wholes?.expect(batch)
         process.node.submissions.append(process.node.clock.time(at: process.cluster.world.now))
     }
@@ -62,7 +65,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     // MARK: State machines: every one is fed the committed entries, each once and in order (rules C4, C6)
 
     func advanced(to entry: EntryPosition) {
-        guard !process.isDead else { return }
+        guard isWatching else { return }
         let index = entry.index
         if let current { process.cluster.properties.checkSession(at: current, applies: false, process.node.id) }
         current = advance(to: index) ? index : nil
@@ -80,11 +83,12 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     }
 
     func isFlawed(at index: LogIndex, wasFlawed: Bool) -> Bool {
-        process.isDead ? wasFlawed : process.cluster.properties.divergence.advance(process.node, to: index, wasFlawed)
+        !isWatching ? wasFlawed : process.cluster.properties.divergence.advance(process.node, to: index, wasFlawed)
     }
 
     func willApply(_ bytes: [UInt8], at index: LogIndex) throws {
         guard !process.isDead else { throw MachineFailure() }
+        guard isWatching else { return }
         guard current == index, let entry = process.cluster.properties.committedEntry(at: index) else {
             fail("C4", "the state machine of node \(process.node.id) applies the command at \(index) a second time")
             return
@@ -121,7 +125,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     }
 
     func applied(at index: LogIndex, _ output: () -> [UInt8]?) {
-        guard !process.isDead, process.cluster.properties.sessionFate(at: index) != nil else { return }
+        guard isWatching, process.cluster.properties.sessionFate(at: index) != nil else { return }
         process.cluster.properties.recordOutput(output(), at: index, of: process.node.id)
     }
 
@@ -135,7 +139,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     /// more is applied.
     func restored(to index: LogIndex) {
         // A state read from corrupt bytes may be anything. It is discarded as soon as the checksum is known.
-        guard !process.isDead, process.node.disk.image.rottenBody == nil else { return }
+        guard isWatching, process.node.disk.image.rottenBody == nil else { return }
         process.node.restored = index
         process.node.hasApplied = true
         if let failed = failedAt, index >= failed { failedAt = nil }
@@ -151,7 +155,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
 
     /// Called when a state on disk has undone its transaction.
     func rolledBack(to index: LogIndex) {
-        guard !process.isDead else { return }
+        guard isWatching else { return }
         process.node.applied = index
         current = nil
         process.cluster.world.coverage.add(.batchUndone)
