@@ -446,7 +446,11 @@ final class Phases {
         guard let leader, properties.needsRestore(under: leader), probes.allSatisfy(\.hasSucceeded),
             !claims.contains(where: \.assessment.isHealthy)
         else { return false }
-        let reachable = members.filter { $0.disk.image.last.index > leader.disk.image.base.index && hasDiverged($0) }
+        // A member that needs a snapshot gets none while the split is undecided.
+        let reachable = members.filter {
+            $0.disk.image.last.index > leader.disk.image.base.index && $0.disk.image.rottenBody == nil
+                && hasDiverged($0)
+        }
         return reachable.allSatisfy { core.unfinishedRepair(of: $0, isMember: true) == nil }
     }
 

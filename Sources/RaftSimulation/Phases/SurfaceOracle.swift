@@ -59,6 +59,8 @@ struct SurfaceOracle {
     private func contradictions(ofGateways claims: [HealthClaim]) -> [Contradiction] {
         let isServedElsewhere = claims.contains { $0.isGatewayOpen == true && $0.standing.serves }
         return claims.filter { $0.isGatewayOpen == false }.compactMap { claim in
+            // A node that is cut off may not have learned that it was added again.
+            guard claim.node.process?.driver?.engine.isRemoved != true else { return nil }
             let closed = "the gateway of node \(claim.node.id) stays closed"
             guard isServedElsewhere else { return Contradiction(what: "\(closed), but no other serves") }
             // While nothing commits, a node with a full or hung disk still serves. It is unready all the same.
