@@ -9,11 +9,12 @@ import Testing
 struct OutvotingTests {
     /// Returns node 1 with a command at entry 2, entries of these kinds behind it, and peers that have applied all.
     private static func intact(
-        _ kinds: [EntryKind] = [.command], file: MemoryPeerFile = MemoryPeerFile(),
+        _ kinds: [EntryKind] = [.command], in membership: Membership = TestEngine.three,
+        file: MemoryPeerFile = MemoryPeerFile(),
         _ options: RaftOptions = RaftOptions(), meetsPeers: Bool = true
     ) throws -> DriverBench {
         var builder = EntryBatchBuilder(firstIndex: 1)
-        TestEngine.append(TestEngine.three, term: 1, to: &builder)
+        TestEngine.append(membership, term: 1, to: &builder)
         for kind in [.command] + kinds {
             let payload: [UInt8] = kind == .session ? ControlCommand.scrub.encode() : kind == .command ? [1] : []
             let extensions = kind == .session ? EntryExtensions(leaderTime: 1).encode() : []
@@ -117,8 +118,10 @@ struct OutvotingTests {
     }
 
     /// Returns whether a leader answers the conflict of such a voter with the entries that it lacks.
-    private static func extendsLog(of peers: [UInt64], _ options: RaftOptions = RaftOptions()) throws -> Bool {
-        let bench = try intact([.command], options)
+    private static func extendsLog(
+        of peers: [UInt64], in membership: Membership = TestEngine.three, _ options: RaftOptions = RaftOptions()
+    ) throws -> Bool {
+        let bench = try intact([.command], in: membership, options)
         let heartbeat = Heartbeat(term: 1, attempt: 1, previous: bench.engine.log.last, leaderCommit: 3, round: 1)
         bench.receive(.heartbeat(heartbeat), from: 3)
         for peer in peers {
@@ -141,6 +144,24 @@ struct OutvotingTests {
     func unverifiable() throws {
         #expect(try Self.extendsLog(of: [3]))
         #expect(try !Self.extendsLog(of: [2, 3]))
+    }
+
+    @Test("It does while their states are disputed, because no snapshot may replace those (M10, H4)")
+    func disputed() throws {
+        var membership = TestEngine.three
+        membership.audit.isUndecided = true
+        #expect(try Self.extendsLog(of: [2, 3], in: membership))
+    }
+
+    @Test("A removed node follows a restored leader, because it gets no reports that could end its doubt (M10)")
+    func removed() throws {
+        let bench = try Self.intact()
+        var builder = EntryBatchBuilder(firstIndex: 4)
+        TestEngine.append(TestEngine.membership([2, 3]), term: 1, to: &builder)
+        bench.append(builder.finish(), by: 3, term: 1)
+        try #require(bench.engine.isRemoved)
+        Self.outvote(bench, by: [2])
+        #expect(bench.engine.leader == TestEngine.member(2))
     }
 
     @Test("Peers that do not tell the end of their logs are never taken for shorter (M10)")

@@ -58,7 +58,8 @@ extension Driver {
 
     /// Returns whether `leader` is short, and so are enough voters to elect it, or they have not shown otherwise.
     private func mayLeadOtherHistory(_ leader: Member) -> Bool {
-        guard engine.knownPeers.shortLog(of: leader) != nil else { return false }
+        // A removed node exchanges no reports, so it could never be added again.
+        guard engine.knownPeers.shortLog(of: leader) != nil, !engine.isRemoved else { return false }
         return engine.hasQuorumOfOthers { engine.knownPeers.shortLog(of: $0) != nil || freshReport(of: $0) == nil }
     }
 

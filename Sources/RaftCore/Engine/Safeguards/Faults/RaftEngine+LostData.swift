@@ -36,8 +36,11 @@ extension RaftEngine {
     /// they get a snapshot from beyond their logs.
     /// - Parameter end: The last entry of the peer's log that may match.
     mutating func replaceLogIfUnverifiable(of slot: Int, endingAt end: LogIndex) -> Bool {
-        guard knownPeers.isUnverifiable(peers[slot].member), peers[slot].matchIndex == .zero, end < commitIndex,
-            eligibility.hasIntactState, !snapshots.isImpossible
+        let peer = peers[slot].member
+        guard knownPeers.isUnverifiable(peer), peers[slot].matchIndex == .zero, end < commitIndex else { return false }
+        // The quorum needs the peer, so it gets entries if it cannot get a snapshot, or its state is disputed (H4).
+        guard eligibility.hasIntactState, !snapshots.isImpossible, abortedTransfers(to: peer.id) == nil,
+            membership.audit.finding(against: peer.id) == nil
         else { return false }
         if !canResumeSnapshotTransfer(to: slot, through: end.next), appliedIndex > end {
             beginSnapshotTransfer(to: slot, through: end.next)
