@@ -4,9 +4,6 @@ extension KeyValueMachine: StateMachine {
     /// The name that a cluster records: `keyvalue`.
     public static var name: String { "keyvalue" }
 
-    /// Whether the state machine uses the log's time. Always true, because leases and the age of the history follow it.
-    public static var usesTime: Bool { true }
-
     /// Returns the traits of a command. The estimates are for the default limits.
     ///
     /// Commands on keys, leases and the history need the role `write`, and the others `operate`. One that may visit

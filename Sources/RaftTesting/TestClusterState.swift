@@ -197,8 +197,7 @@ struct TestClusterState<Machine: StateMachine> {
     mutating func runTimers(until end: Duration) {
         defer { time = end }
         var last: (deadline: Duration, repeats: Int)?
-        while Machine.usesTime, failure == nil, lockHolder == nil, let timer = machine.nextTimer, timer.deadline <= end
-        {
+        while failure == nil, lockHolder == nil, let timer = machine.nextTimer, timer.deadline <= end {
             last = (timer.deadline, last?.deadline == timer.deadline ? (last?.repeats ?? 0) + 1 : 0)
             // A node slows such a timer down.
             if last?.repeats == 100 { return }
@@ -241,7 +240,6 @@ struct TestClusterState<Machine: StateMachine> {
     /// Counts one more entry as applied, and returns its position.
     private mutating func nextEntry() -> EntryPosition {
         applied = applied.next
-        let time = Machine.usesTime ? time : .zero
         return EntryPosition(index: applied, time: time, version: version)
     }
 
@@ -291,7 +289,7 @@ struct TestClusterState<Machine: StateMachine> {
         state.last = LogID(term: 1, index: applied)
         state.cluster = ClusterID(high: 0, low: 1)
         state.version = version
-        if Machine.usesTime { _ = state.sessions.advance(to: UInt64(clamping: time.attoseconds / 1_000_000_000)) }
+        _ = state.sessions.advance(to: UInt64(clamping: time.attoseconds / 1_000_000_000))
         try store.commit(&state)
     }
 }

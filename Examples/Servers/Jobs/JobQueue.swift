@@ -31,7 +31,6 @@ struct JobQueue: GRDBApplication {
         case nothing
     }
 
-    static var usesTime: Bool { true }
     static var version: Int { 2 }
 
     static func traits(of command: Command) -> CommandTraits {

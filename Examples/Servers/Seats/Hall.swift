@@ -19,7 +19,6 @@ struct Hall: StateMachine, Codable {
     }
 
     static let seats = 1...1000
-    static var usesTime: Bool { true }
 
     private(set) var bookings: [Int: Booking] = [:]
     /// The number of the latest change.

@@ -179,7 +179,6 @@ extension KeyValueDatabase: TracedStateMachine, StreamingStateMachine {
 extension KeyValueDatabase {
     public static var name: String { Reader.name }
     public static var version: Int { Reader.version }
-    public static var usesTime: Bool { Reader.usesTime }
 
     public static func traits(of command: Command) -> CommandTraits { Reader.traits(of: command) }
 

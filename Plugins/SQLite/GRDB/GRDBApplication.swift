@@ -64,7 +64,7 @@ public protocol GRDBApplication: Sendable {
 
     /// Returns the command that the leader proposes at a deadline in the log's time (rule K4). Default: nil.
     ///
-    /// Needs ``usesTime``. It runs after each batch, so it must be fast, and must not write.
+    /// It runs after each batch, so it must be fast, and must not write.
     /// - Throws: any error; the state machine halts then.
     func nextTimer(in db: Database) throws -> CommandTimer<Command>?
 
@@ -96,8 +96,6 @@ public protocol GRDBApplication: Sendable {
     static var name: String { get }
     /// The highest version that the program knows. Each migration needs a new one. Default: 1.
     static var version: Int { get }
-    /// Whether every entry has the log's time (rule K3). Default: false.
-    static var usesTime: Bool { get }
 }
 
 extension GRDBApplication {
@@ -110,7 +108,6 @@ extension GRDBApplication {
     public static func prepare(_ db: Database) throws {}
     public static var name: String { String(describing: Self.self) }
     public static var version: Int { 1 }
-    public static var usesTime: Bool { false }
 }
 
 extension GRDBApplication where Query == Never {

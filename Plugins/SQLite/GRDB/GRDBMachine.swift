@@ -68,7 +68,6 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     public static var name: String { Machine.name }
     public static var version: Int { Machine.version }
     public var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
-    public static var usesTime: Bool { Machine.usesTime }
     public static func traits(of command: Command) -> CommandTraits { Machine.traits(of: command) }
     public var metrics: [StateMachineMetric] { database.metrics }
     public var health: StateHealth {
@@ -138,7 +137,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     }
 
     private func readTimer() throws -> CommandTimer<Command>? {
-        guard Machine.usesTime, try (1...max(1, Machine.version)).contains(presentVersion()) else { return nil }
+        guard try (1...max(1, Machine.version)).contains(presentVersion()) else { return nil }
         return try database.inspect { connection in
             do {
                 return try connection.use(machine.nextTimer)

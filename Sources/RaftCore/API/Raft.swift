@@ -58,7 +58,6 @@ public final class Raft<Machine: StateMachine>: Sendable {
             options: startup.options, hardState: opened.hardState, recovered: recovered, seed: environment.random())
         arguments.versions = release.versions
         arguments.versions.machine = opened.usableVersion ?? release.versions.machine
-        arguments.usesTime = release.usesTime
         arguments.isStored = opened.store != nil
         arguments.bootstrapDelay = bootstrapDelay.nanoseconds
         let engine = RaftEngine(arguments)

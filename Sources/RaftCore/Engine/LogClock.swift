@@ -5,8 +5,6 @@ import RaftMembership
 /// A leader advances it at the rate of its own clock, and stamps entries with it. Applying an entry never sets the time
 /// back, so a timestamp that is too early only delays what is due. One that is too late would expire a lease early.
 package struct LogClock: Hashable, Sendable {
-    /// Whether the state machine uses time. Otherwise only the entries of client sessions have a timestamp.
-    package internal(set) var stampsAll: Bool
     /// The time of the last applied entry.
     private var applied: UInt64 = 0
     /// The time that the leader of `term` had at `since`, or before.
@@ -17,8 +15,6 @@ package struct LogClock: Hashable, Sendable {
     private(set) var isTimePaused = false
     /// The time by which a leader's applied index trails its last index.
     private var applying = Lag()
-
-    init(stampsAll: Bool) { self.stampsAll = stampsAll }
 
     /// Begins the leadership of `term`.
     /// - Parameter last: The term of the last entry. The time of another leader may be ahead of that entry's, by the
@@ -105,9 +101,9 @@ extension RaftEngine {
         reviewLogTime()
     }
 
-    /// Returns the timestamp for a leader's entries and heartbeats; nil if the state machine does not use time.
+    /// Returns the timestamp for a leader's entries and heartbeats; nil on another node.
     mutating func stamp() -> UInt64? {
         advanceLogTime()
-        return logClock.stampsAll && role == .leader ? logTime(at: now) : nil
+        return role == .leader ? logTime(at: now) : nil
     }
 }

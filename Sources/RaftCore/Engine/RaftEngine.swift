@@ -16,8 +16,6 @@ package struct EngineArguments {
     package var seed: UInt64
     /// The versions that this release knows.
     package var versions = Versions.first
-    /// Whether the state machine uses the log's time (rule K3).
-    package var usesTime = false
     /// Whether the state machine keeps its state on disk (rule S11).
     package var isStored = false
     /// The time after its start in which a node learns of its namesakes, in nanoseconds (rule M9).
@@ -96,7 +94,7 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var leaderTransfer: LeaderTransfer?
 
     package internal(set) var times: Times
-    package internal(set) var logClock: LogClock
+    package internal(set) var logClock = LogClock()
     /// The effects of all steps since the caller last drained them.
     package internal(set) var effects = Effects()
     private let placement = FixedPlacement()
@@ -123,7 +121,6 @@ package struct RaftEngine: Hashable, Sendable {
         appliedIndex = recovered.snapshot == nil ? covered : .zero
         configurations = Configurations(recovered, of: hardState.member)
         times = Times(seed: arguments.seed, bootstrapDelay: arguments.bootstrapDelay)
-        logClock = LogClock(stampsAll: arguments.usesTime)
         snapshots.isStored = arguments.isStored
         condition.fitness.priority = UInt8(clamping: options.electionPriority)
         configurations.commit(upTo: commitIndex, for: member)

@@ -73,7 +73,6 @@ final class SimulatedCluster<Machine: StateMachine> {
         let transport = SimulatedTransport(process: process)
         startup.tracer = RaftTracer(sink: SimulationSink(process: process), level: .debug, spans: nil, clock: { 0 })
         machine.observer = Callback { [unowned self] in for observer in commandObservers { observer($0) } }
-        process.usesTime = machine.release.usesTime
         let raft = Node(
             machine, startup, opened: opened, transport: transport, environment: environment,
             storageQueue: storageQueue,

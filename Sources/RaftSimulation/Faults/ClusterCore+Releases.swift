@@ -130,7 +130,6 @@ extension SimulatedProcess {
             guard traits.version <= knownVersion else { throw CommandRefused("this release does not know the command") }
             return traits
         }
-        release.usesTime = own.usesTime
         release.hasHeavyCommands = takesSpace
         return release
     }

@@ -40,8 +40,6 @@ final class SimulatedProcess: @unchecked Sendable {
     /// Whether a state on disk makes copies and syncs beside its commands, as the key-value store does. Otherwise it
     /// has readers and syncs at once, as SQLite does.
     let storeMakesCopies: Bool
-    /// Whether its state machine uses the log's time.
-    var usesTime = false
     /// Whether its state on disk has changes that are not committed.
     var isInTransaction = false
     /// Opens a backup of its state on disk, for any state machine.

@@ -69,7 +69,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         let index = entry.index
         if let current { process.cluster.properties.checkSession(at: current, applies: false, process.node.id) }
         current = advance(to: index) ? index : nil
-        if process.usesTime { process.cluster.properties.checkTime(of: entry, on: process.node.id) }
+        process.cluster.properties.checkTime(of: entry, on: process.node.id)
         let version = process.cluster.properties.machineVersion(at: index)
         if entry.version != version {
             fail(

@@ -15,7 +15,7 @@ extension SafetyProperties {
         checkLog(engine, since: seen, on: node)
         countReadIndex(engine, after: input)
         checkAcknowledgement(engine, after: input, on: node)
-        if engine.role == .leader, engine.logClock.stampsAll, engine.log.last.index > seen.last.index {
+        if engine.role == .leader, engine.log.last.index > seen.last.index {
             times.recordAppendedEntries(by: engine, after: seen.last.index, at: world.now)
         }
         if engine.commitIndex < seen.commitIndex {

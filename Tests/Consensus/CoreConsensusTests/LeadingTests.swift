@@ -284,7 +284,7 @@ struct LeadingTests {
     @Test("Proposals over the limit are refused as overloaded, but a no-op is not (P8)")
     func overload() throws {
         var options = RaftOptions()
-        options.maximumUncommittedBytes = 200
+        options.maximumUncommittedBytes = 200 + EntryExtensions.timeBytes
         var leader = try TestEngine(options: options)
         leader.lead()
         let big = [UInt8](repeating: 1, count: 1000)

@@ -8,9 +8,7 @@ struct LogTimeTests {
     private static let millisecond: UInt64 = 1_000_000
 
     private static func node(log: [Term] = [], _ options: RaftOptions = RaftOptions()) throws -> TestEngine {
-        var node = try TestEngine(log: log, options: options)
-        node.engine.logClock.stampsAll = true
-        return node
+        try TestEngine(log: log, options: options)
     }
 
     private static func heartbeat(_ term: Term, milliseconds: UInt64) -> Message {
@@ -157,12 +155,15 @@ struct LogTimeTests {
         #expect(sent == 9 * Self.millisecond + (leader.now - began) + 1)
     }
 
-    @Test("Without a state machine that uses time, neither entries nor heartbeats have it (K3)")
-    func unused() throws {
+    @Test("Every leader stamps its heartbeats and the first entry of a batch, which stays plain (K3)")
+    func everyLeader() throws {
         var leader = try TestEngine.leader()
-        _ = leader.propose([[1]])
-        #expect(Self.stamp(leader) == nil)
-        #expect(leader.beat([2]).heartbeats.map(\.time) == [nil, nil])
+        let first = leader.engine.log.last.index.next
+        _ = leader.propose([[1], [2]])
+        let batch = try #require(leader.engine.log.cache.entries(from: first, maxCount: 2, maxBytes: .max))
+        #expect(batch.isPlain)
+        #expect((0..<2).map { batch.timestamp(ofPlainEntryAt: $0) != nil } == [true, false])
+        #expect(leader.beat([2]).heartbeats.map { $0.time != nil } == [true, true])
     }
 
     @Test("A new leader goes on from the last heartbeat, and does not count the election (K3)")

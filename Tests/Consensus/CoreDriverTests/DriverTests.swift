@@ -91,7 +91,7 @@ struct DriverTests {
     @Test("Proposals over the limit are refused as overloaded (W1, P8)")
     func overloaded() throws {
         var options = RaftOptions()
-        options.maximumUncommittedBytes = 70
+        options.maximumUncommittedBytes = 70 + EntryExtensions.timeBytes
         let bench = try DriverBench(options: options)
         bench.lead()
         bench.propose(1, 2, 3)

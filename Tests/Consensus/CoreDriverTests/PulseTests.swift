@@ -8,7 +8,6 @@ import Testing
 @Suite("The pulse of an idle leader")
 struct PulseTests {
     private struct Counter: StateMachine, Codable {
-        static let usesTime = true
         var total = 0
 
         mutating func apply(_ amount: UInt8, at entry: EntryPosition) -> Int {

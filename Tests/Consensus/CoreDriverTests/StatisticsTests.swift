@@ -44,7 +44,7 @@ struct StatisticsTests {
     @Test("A proposal that is not appended counts as rejected, wherever it was refused (W1)")
     func rejected() throws {
         var options = RaftOptions()
-        options.maximumUncommittedBytes = 70
+        options.maximumUncommittedBytes = 70 + EntryExtensions.timeBytes
         options.inboxCalls = 4
         let bench = try DriverBench(options: options)
         bench.propose(1, mayForward: false)

@@ -15,7 +15,6 @@ struct TimerTests {
 
     /// Command N sets the timer to ring after N seconds. The timer's own command is 0.
     struct Alarm: StateMachine {
-        static let usesTime = true
         let rings = Rings()
         var isInline = true
         /// Whether the timer's command leaves the deadline as it is, up to 200 times.

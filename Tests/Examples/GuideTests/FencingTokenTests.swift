@@ -14,7 +14,6 @@ struct FencingTokenTests {
         }
         struct Lease: Codable, Equatable { let holder: String, token: UInt64, deadline: Duration }
 
-        static let usesTime = true
         private(set) var texts: [String: String] = [:]
         private(set) var leases: [String: Lease] = [:]
 

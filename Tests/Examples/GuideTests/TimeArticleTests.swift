@@ -12,8 +12,6 @@ struct TimeArticleTests {
             case expire
         }
 
-        static let usesTime = true
-
         private(set) var deadlines: [String: Duration] = [:]
 
         var nextTimer: CommandTimer<Command>? { deadlines.values.min().map { CommandTimer(at: $0, .expire) } }

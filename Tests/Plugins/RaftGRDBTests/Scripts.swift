@@ -22,7 +22,6 @@ struct Scripts: GRDBApplication {
     }
 
     static let version = 3
-    static let usesTime = true
     static func date(of command: Command) -> Date? { command.date }
 
     static func migrate(_ db: Database, to version: Int) throws {

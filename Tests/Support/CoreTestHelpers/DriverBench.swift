@@ -41,10 +41,9 @@ final class DriverBench {
         }
         let log = log ?? (membership.isEmpty ? .empty : TestEngine.log([], [membership]))
         try storage.commit([StorageBatch(entries: log, hardState: hard)])
-        var arguments = EngineArguments(
+        let arguments = EngineArguments(
             options: EngineOptions(options), hardState: hard,
             recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(), seed: id)
-        arguments.usesTime = StateMachineRelease(of: machine).usesTime
         let engine = RaftEngine(arguments)
         var startup = NodeStartup(node: NodeID(id), clusterName: "test", options: options)
         startup.tracer = tracer

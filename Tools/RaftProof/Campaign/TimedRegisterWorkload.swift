@@ -11,8 +11,6 @@ struct TimedRegisterWorkload: Workload {
             case ring(deadline: UInt64)
         }
 
-        static let usesTime = true
-
         private(set) var registers = RegisterMachine()
         /// The deadlines in nanoseconds, the next one first.
         private var deadlines: [UInt64] = []

@@ -42,8 +42,6 @@ package final class TransactionWorkload: Workload {
             var whole: UInt64 = 0
         }
 
-        package static let usesTime = true
-
         let checksBase: Bool
         private(set) var timed = TimedRegisterWorkload.Machine()
         /// The number of commands that have succeeded.

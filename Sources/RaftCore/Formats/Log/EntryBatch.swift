@@ -8,7 +8,7 @@ public struct EntryBatch: Sendable {
         /// The offset of each entry, and after them the end of the last one.
         @usableFromInline let offsets: [UInt32]
         @usableFromInline let firstIndex: LogIndex
-        /// Whether all entries are commands without extensions and flags.
+        /// Whether all entries are commands without flags, and without other extensions than a timestamp.
         let isPlain: Bool
 
         init(bytes: [UInt8], offsets: [UInt32], firstIndex: LogIndex, isPlain: Bool) {
@@ -51,11 +51,13 @@ public struct EntryBatch: Sendable {
             var term = Term.zero
             do throws(StorageError) {
                 for position in 0..<count {
-                    let header = try EntryHeader.verify(UnsafeRawBufferPointer(rebasing: buffer[offset...]))
+                    let entry = UnsafeRawBufferPointer(rebasing: buffer[offset...])
+                    let header = try EntryHeader.verify(entry)
                     guard header.index == firstIndex + position else { throw .notContiguous }
                     guard header.term >= term, header.term > .zero else { throw .termDecreases }
                     term = header.term
-                    if header.kind != .command || header.extensionsLength > 0 || header.flags != 0 {
+                    let isExtended = header.extensionsLength > 0 && EntryExtensions.loneTimestamp(of: entry) == nil
+                    if header.kind != .command || isExtended || header.flags != 0 {
                         isPlain = false
                     }
                     offset += header.totalLength
@@ -82,8 +84,8 @@ public struct EntryBatch: Sendable {
     @inlinable public var firstIndex: LogIndex { storage.firstIndex + Int(lower) }
     /// The index of the last entry. Undefined for an empty batch.
     @inlinable public var lastIndex: LogIndex { storage.firstIndex + Int(upper) + -1 }
-    /// Whether all entries are commands without extensions and flags, so that callers need not look at each. May be
-    /// false for a slice of which this is true.
+    /// Whether all entries are commands without flags, and without other extensions than a timestamp, so that callers
+    /// need not look at each. May be false for a slice of which this is true.
     package var isPlain: Bool { storage.isPlain }
     /// The size of all encoded entries, in bytes.
     @inlinable public var byteCount: Int { Int(storage.offsets[Int(upper)] - storage.offsets[Int(lower)]) }

@@ -24,7 +24,7 @@ package struct EntryBatchBuilder: Sendable {
 
     /// Appends an entry at `nextIndex`.
     package mutating func append(_ kind: EntryKind, term: Term, extensions: [UInt8] = [], payload: [UInt8]) {
-        if time != nil {
+        if time != nil, !extensions.isEmpty {
             return appendWithTime(kind, term: term, extensions: extensions, payload: payload)
         }
         appendEncoded(kind, term: term, extensions: extensions, payload: payload)
@@ -38,24 +38,31 @@ package struct EntryBatchBuilder: Sendable {
         appendEncoded(kind, term: term, extensions: stamped.encode(), payload: payload)
     }
 
+    /// Encodes an entry. A timestamp that is still to be written is its only extension.
     private mutating func appendEncoded(_ kind: EntryKind, term: Term, extensions: [UInt8], payload: [UInt8]) {
         if kind != .command {
             isPlain = false
         }
         let start = bytes.count
-        let length = EntryHeader.size + extensions.count + payload.count
+        let time = self.time.take()
+        let timeBytes = time == nil ? 0 : EntryExtensions.timeBytes
+        let length = EntryHeader.size + timeBytes + extensions.count + payload.count
         let index = nextIndex
-        withUnsafeTemporaryAllocation(byteCount: EntryHeader.size, alignment: 8) { head in
+        withUnsafeTemporaryAllocation(byteCount: EntryHeader.size + EntryExtensions.timeBytes, alignment: 8) { space in
+            let head = UnsafeMutableRawBufferPointer(rebasing: space[..<(EntryHeader.size + timeBytes)])
             head.storeBytes(of: EntryHeader.version, toByteOffset: 0, as: UInt8.self)
             head.storeBytes(of: kind.rawValue, toByteOffset: 1, as: UInt8.self)
             head.storeBytes(of: 0, toByteOffset: 2, as: UInt16.self)
             head.storeBytes(of: term.rawValue.littleEndian, toByteOffset: 8, as: UInt64.self)
             head.storeBytes(of: index.rawValue.littleEndian, toByteOffset: 16, as: UInt64.self)
-            head.storeBytes(of: UInt32(extensions.count).littleEndian, toByteOffset: 24, as: UInt32.self)
+            head.storeBytes(of: UInt32(timeBytes + extensions.count).littleEndian, toByteOffset: 24, as: UInt32.self)
             head.storeBytes(of: UInt32(payload.count).littleEndian, toByteOffset: 28, as: UInt32.self)
+            if let time {
+                EntryExtensions.store(time: time, in: .init(rebasing: head[EntryHeader.size...]))
+            }
             payload.withUnsafeBytes { body in
                 var crc = raft_crc32c(0, head.baseAddress, 4)
-                crc = raft_crc32c(crc, head.baseAddress.map { $0 + 8 }, EntryHeader.size - 8)
+                crc = raft_crc32c(crc, head.baseAddress.map { $0 + 8 }, head.count - 8)
                 if !extensions.isEmpty {
                     isPlain = false
                     crc = extensions.withUnsafeBytes { raft_crc32c(crc, $0.baseAddress, $0.count) }

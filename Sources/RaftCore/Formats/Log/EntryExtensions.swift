@@ -38,6 +38,23 @@ package struct EntryExtensions: Hashable, Sendable {
     private static let keyTag: UInt8 = 0x84
     private static let mandatory: UInt8 = 0x80
 
+    /// Writes the extension with the time to the start of `bytes`, without an allocation.
+    static func store(time: UInt64, in bytes: UnsafeMutableRawBufferPointer) {
+        bytes.storeBytes(of: timeTag, toByteOffset: 0, as: UInt8.self)
+        bytes.storeBytes(of: UInt16(8).littleEndian, toByteOffset: 1, as: UInt16.self)
+        bytes.storeBytes(of: time.littleEndian, toByteOffset: 3, as: UInt64.self)
+    }
+
+    /// Returns the timestamp of an encoded entry that has no other extension; nil for any other entry.
+    static func loneTimestamp(of entry: UnsafeRawBufferPointer) -> UInt64? {
+        let start = EntryHeader.size
+        guard UInt32(littleEndian: entry.loadUnaligned(fromByteOffset: 24, as: UInt32.self)) == timeBytes,
+            entry[start] == timeTag, entry[start + 1] == 8, entry[start + 2] == 0
+        else { return nil }
+        let time = UInt64(littleEndian: entry.loadUnaligned(fromByteOffset: start + 3, as: UInt64.self))
+        return time < maximumWireValue ? time : nil
+    }
+
     package func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 54)
         if let call {
@@ -111,6 +128,11 @@ package struct EntryExtensions: Hashable, Sendable {
 extension EntryBatch {
     func hasExtensions(at position: Int) -> Bool {
         withUnsafeBytes(ofEntryAt: position) { $0.loadUnaligned(fromByteOffset: 24, as: UInt32.self) != 0 }
+    }
+
+    /// Returns the timestamp of the entry at `position` of a plain batch; nil if it has none.
+    func timestamp(ofPlainEntryAt position: Int) -> UInt64? {
+        withUnsafeBytes(ofEntryAt: position) { EntryExtensions.loneTimestamp(of: $0) }
     }
 
     /// Returns the extensions of the entry at `position`; nil if they cannot be read.

@@ -190,7 +190,7 @@ package struct Heartbeat: Hashable, Sendable {
     package var round: UInt64
     /// The reason why the leader would reject commands that the peer forwards; nil if it would append them (rule W9).
     package var obstacle: ForwardingObstacle?
-    /// The log's time; nil if the state machine does not use time (rule K3).
+    /// The log's time; nil from a leader of release 0.1.0 that stamps only sessions (rule K3).
     package var time: UInt64?
 }
 

@@ -79,15 +79,10 @@ public protocol StateMachine: StateMachineCodec {
 
     // MARK: Time
 
-    /// Whether every entry has the log's time, ``EntryPosition/time`` (rule K3). Default: false.
-    ///
-    /// A later ``StateMachineCodec/version`` of a state machine can begin to use time.
-    static var usesTime: Bool { get }
-
     /// The command that the leader proposes when the log's time has reached a deadline (rule K4). Default: nil.
     ///
-    /// Needs ``usesTime``. It is read after each batch of commands, so it must be fast. The command may come late, or
-    /// twice: let ``apply(_:at:)`` decide from the entry's time what is due.
+    /// It is read after each batch of commands, so it must be fast. The command may come late, or twice: let
+    /// ``apply(_:at:)`` decide from the entry's time what is due.
     var nextTimer: CommandTimer<Command>? { get }
 
     // MARK: Applying
@@ -165,11 +160,14 @@ public protocol StateMachine: StateMachineCodec {
     /// Called for each query of a remote client. It must give the answer of ``answer(_:)``.
     /// - Returns: False, without an answer, if `unlessSlow` is true and the query is slow.
     func _answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws -> Bool
+
+    /// The deadline of ``nextTimer``. It is read after each batch.
+    var _nextDeadline: Duration? { get }
 }
 
 extension StateMachine {
-    public static var usesTime: Bool { false }
-    public var nextTimer: CommandTimer<Command>? { nil }
+    @inlinable public var nextTimer: CommandTimer<Command>? { nil }
+    @inlinable public var _nextDeadline: Duration? { nextTimer?.deadline }
     public mutating func advance(to entry: EntryPosition) {}
     public func isSlow(_ query: Query) -> Bool { false }
     public var isInline: Bool { false }
@@ -263,7 +261,7 @@ public struct EntryPosition: Hashable, Sendable {
     /// The log's time when the leader appended the entry (rule K3).
     ///
     /// It begins at zero, is monotonic, and never runs faster than real time, apart from clock drift. It pauses while
-    /// the cluster accepts no commands. Without ``StateMachine/usesTime`` only client sessions advance it.
+    /// the cluster accepts no commands.
     public var time: Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
 
     /// Returns a random number generator that gives the same numbers for this entry on every member.
@@ -305,7 +303,11 @@ public struct CommandTimer<Command: Sendable>: Sendable {
 
 extension CommandTimer {
     /// The deadline in nanoseconds, rounded up so that the command's entry is not before it.
-    package var nanoseconds: UInt64 {
-        UInt64(clamping: (min(deadline, .seconds(Int64.max)).attoseconds + 999_999_999) / 1_000_000_000)
+    package var nanoseconds: UInt64 { deadline.nanosecondsRoundedUp }
+}
+
+extension Duration {
+    var nanosecondsRoundedUp: UInt64 {
+        UInt64(clamping: (min(self, .seconds(Int64.max)).attoseconds + 999_999_999) / 1_000_000_000)
     }
 }

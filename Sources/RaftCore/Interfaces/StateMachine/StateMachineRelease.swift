@@ -4,8 +4,6 @@ package import RaftMembership
 /// The highest version that a release of a state machine knows, and the traits of each command.
 package struct StateMachineRelease: Sendable {
     package let version: Int
-    /// Whether entries need the log's time (rule K3).
-    package var usesTime = false
     package var library: String?
     /// Whether the state machine is a ``HeavyCommandStateMachine``.
     package var hasHeavyCommands = false
@@ -33,7 +31,6 @@ package struct StateMachineRelease: Sendable {
         if Machine.Command.self is any AuditedCommand.Type {
             auditSummary = { (try? Machine.decodeCommand($0) as? any AuditedCommand)?.auditSummary }
         }
-        usesTime = Machine.usesTime
         library = (machine.stored as? any UpgradeAwareStateMachine)?.library
         name = Machine.name
         hasHeavyCommands = machine is any HeavyCommandStateMachine

@@ -13,9 +13,8 @@ extension Admission.Conditions {
         forwardsCommands = (role == .follower || role == .transferring) && engine.appliesSoon
         freeCalls = engine.options.inboxCalls - (engine.applySubmitted - engine.appliedIndex)
         guard engine.role == .leader else { return }
-        let stampBytes = engine.logClock.stampsAll ? EntryExtensions.timeBytes : 0
         uncommitted = Admission.Quota(
-            used: engine.uncommitted.bytes, limit: engine.options.maximumUncommittedBytes - stampBytes)
+            used: engine.uncommitted.bytes, limit: engine.options.maximumUncommittedBytes - EntryExtensions.timeBytes)
         isLogFull = ClusterSpace.isLogFull(&engine)
         awaitsSuccessor = (isHalted || isLogFull) && engine.awaitsSuccessor
         isQuorumLowOnSpace = engine.snapshots.isStored && ClusterSpace.isQuorumLow(&engine)

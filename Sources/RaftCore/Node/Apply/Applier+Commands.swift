@@ -23,19 +23,17 @@ extension Applier {
         }
         defer { crashes.end() }
         state.collectsOutputs = outputs.hasReaders && !isQuarantined
-        guard !batch.isPlain else {
-            for position in 0..<batch.count {
-                guard try begin(position, of: batch, &waiters) else { continue }
-                prefetch(from: position, of: batch)
-                try applyEntry(position, of: batch, &waiters)
-                if endEntry(), mayEndEarly { break }
-            }
-            return
-        }
         for position in 0..<batch.count {
             guard try begin(position, of: batch, &waiters) else { continue }
             prefetch(from: position, of: batch)
-            try applyExtended(position, of: batch, &waiters)
+            if batch.isPlain {
+                if let time = batch.timestamp(ofPlainEntryAt: position) {
+                    advanceTime(to: time, at: batch.firstIndex + position)
+                }
+                try applyEntry(position, of: batch, &waiters)
+            } else {
+                try applyExtended(position, of: batch, &waiters)
+            }
             if endEntry(), mayEndEarly { break }
         }
     }

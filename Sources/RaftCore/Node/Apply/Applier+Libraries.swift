@@ -101,7 +101,7 @@ extension Applier {
     ) throws -> Bool {
         let index = batch.firstIndex + position
         let extensions = batch.hasExtensions(at: position) ? batch.extensions(at: position) : nil
-        if let time = extensions?.leaderTime { sessionsChanged(state.sessions.advance(to: time), at: index) }
+        if let time = extensions?.leaderTime { advanceTime(to: time, at: index) }
         if let key = extensions?.keyed?.key, state.sessions.keys.contains(key) { return false }
         var call: CommandInSession?
         if let forwarded = extensions?.forwarded {

@@ -122,8 +122,13 @@ extension Applier {
     /// Tells the engine that the entries up to `index` are applied, and which time of the log the state has reached.
     func reportApplied(through index: LogIndex) { report(.input(.applied(through: index, time: gauge.time))) }
 
+    /// Advances the log's time to the timestamp of the entry at `index` (rule K3).
+    func advanceTime(to time: UInt64, at index: LogIndex) {
+        sessionsChanged(state.replicated.sessions.advance(to: time), at: index)
+    }
+
     func sessionsChanged(_ expired: Int, at index: LogIndex) {
-        gauge.show(state.sessions)
+        gauge.show(state.replicated.sessions)
         guard expired > 0 else { return }
         tracer.info(
             .sessionExpired, "\(expired) client sessions expired at entry \(index)",

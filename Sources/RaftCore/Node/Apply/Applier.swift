@@ -116,7 +116,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                 state.hasBegun = true
                 if let stored { resume(from: stored) }
                 refusals.forget(through: state.applied)
-                if release.usesTime { showTimer() }
+                showTimer()
             }
             let heldBefore = state.held.count
             if requests.count == 1 { handle(requests[0]) } else { handleAll(requests) }
@@ -484,19 +484,17 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     func endBatch(_ batch: EntryBatch?) {
         crashes.recordApplied(through: state.applied)
         if state.collectsOutputs { outputs.publish() }
-        if release.usesTime { showTimer() }
+        showTimer()
         guard streams.isActive, batch?.hasOnlyPulses != true, !isQuarantined else { return }
         if let stored { stored.batchApplied(to: machine, streams) } else { streams.batchApplied(to: machine) }
         state.budget.record(at: now)
     }
 
-    /// Not inlined, because its callers would look up the timer's type also for a state machine without one.
-    @inline(never)
     private func showTimer() {
         // Its command would be refused during a switch of the library.
         // The accessor `state.sessions` would allocate here, for each batch.
         let isSwitching = state.replicated.sessions.library?.next != nil
-        gauge.show(deadline: isSwitching ? nil : machine.nextTimer?.nanoseconds)
+        gauge.show(deadline: isSwitching ? nil : machine._nextDeadline?.nanosecondsRoundedUp)
     }
 
     // MARK: Pauses on the driver's queue

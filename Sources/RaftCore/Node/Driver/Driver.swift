@@ -164,9 +164,8 @@ package final class Driver: Job, @unchecked Sendable {
     /// Processes the input of this iteration, and carries out effects until none are left.
     private func runIteration() {
         observer.beginIteration(&engine)
-        let usesLogTime = engine.logClock.stampsAll
         handleInput()
-        if usesLogTime, applyQueue.nextTimer(&engine, at: now) <= now {
+        if applyQueue.nextTimer(&engine, at: now) <= now {
             step(.logTimeRead)
             applyQueue.runTimer(&engine, at: now)
         }
@@ -190,7 +189,7 @@ package final class Driver: Job, @unchecked Sendable {
             host.endIteration(&engine, at: now)
             alarm.set(min(min(engine.nextDeadline, calls.nextCheck), min(host.storage.nextAlarm, health.nextRound)))
             if lock.isActive { alarm.set(lock.nextDeadline(at: now)) }
-            if usesLogTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
+            alarm.set(applyQueue.nextTimer(&engine, at: now))
         }
         snapshots.endIteration(&engine)
         if applyQueue.streams.count > 0 { applyQueue.streams.failStreamsIfStuck(&engine) }

@@ -3,8 +3,7 @@ import RaftPlatform
 
 /// Tests that a state machine is deterministic, has value semantics, and survives encoding and snapshots.
 ///
-/// Each command has an index of its own. If the state machine uses time, the suite also lets time pass and runs its
-/// timers.
+/// Each command has an index of its own. The suite also lets time pass, and runs the state machine's timers.
 ///
 /// ```swift
 /// let suite = StateMachineConformance(
@@ -136,12 +135,10 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             (.restoring, { try $0.restoring() }),
             (.equalDigests, { try $0.equalDigests() }),
             (.corruptViews, { try $0.corruptViews() }),
+            (.timersMoveOn, { try $0.timersMoveOn() }),
+            (.timersRepeated, { try $0.timersRepeated() }),
+            (.equalTimers, { try $0.equalTimers() }),
         ]
-        if Machine.usesTime {
-            checks.append((.timersMoveOn, { try $0.timersMoveOn() }))
-            checks.append((.timersRepeated, { try $0.timersRepeated() }))
-            checks.append((.equalTimers, { try $0.equalTimers() }))
-        }
         if Machine.self is any TracedStateMachine.Type {
             checks.append((.tracerChangesNothing, { try $0.tracerChangesNothing() }))
         }

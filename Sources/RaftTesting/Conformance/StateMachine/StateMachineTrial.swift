@@ -58,9 +58,6 @@ struct StateMachineTrial<Machine: StateMachine> {
     /// Applies a command and returns a refusal as a value.
     @discardableResult
     func apply(_ step: Step, to machine: inout Machine) throws -> Machine.Outcome {
-        guard Machine.usesTime || machine.nextTimer == nil else {
-            throw failure("the state machine has a timer, which never runs: add `static let usesTime = true`")
-        }
         do {
             return try machine.outcome(of: step.command, at: step.entry)
         } catch {

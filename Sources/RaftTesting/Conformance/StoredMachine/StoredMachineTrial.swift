@@ -84,9 +84,9 @@ final class StoredMachineTrial<Machine: StoredStateMachine>: CodecTrial {
             let isUpgrade = number == commands.count / 4
             if isUpgrade { version = Machine.version }
             if isUpgrade || random.chance(100) { try append(nil) }
-            if Machine.usesTime { time += .milliseconds(1 << random.index(below: 15)) }
+            time += .milliseconds(1 << random.index(below: 15))
             var repeats = 0
-            while Machine.usesTime, stuckTimer == nil, let timer = replica.machine.nextTimer, timer.deadline <= time,
+            while stuckTimer == nil, let timer = replica.machine.nextTimer, timer.deadline <= time,
                 repeats > 0 || random.chance(700)
             {
                 try append(timer.command)

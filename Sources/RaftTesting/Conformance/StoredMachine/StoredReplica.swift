@@ -84,7 +84,7 @@ final class StoredReplica<Machine: StoredStateMachine> {
 
     /// Applies one entry, and returns the outcome of its command.
     func apply(_ entry: StoredMachineTrial<Machine>.Entry) throws -> Machine.Outcome? {
-        let time = Machine.usesTime ? " at \(entry.position.time)" : ""
+        let time = " at \(entry.position.time)"
         let version = Machine.version > 1 ? " in version \(entry.position.version)" : ""
         trial.log.add("apply \(entry.command.map { "\($0)" } ?? "an entry without a command")\(time)\(version)")
         applied += 1
@@ -225,9 +225,6 @@ final class StoredReplica<Machine: StoredStateMachine> {
 
     func visibleState() throws -> VisibleState {
         let timer = machine.nextTimer
-        guard Machine.usesTime || timer == nil else {
-            throw trial.failure("the state machine has a timer, which never runs: add `static let usesTime = true`")
-        }
         let view = try view()
         let digest = try call("writeForDigest") { try view.bytesForDigest(version: trial.version(at: committed)) }
         let next = ReadResult {

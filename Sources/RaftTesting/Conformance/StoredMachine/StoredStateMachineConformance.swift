@@ -131,8 +131,8 @@ public struct StoredStateMachineConformance<Machine: StoredStateMachine>: Sendab
             (.stateOnFullDisk, { try $0.faults(isDiskFull: true) }),
             (.stateOnFailingDisk, { try $0.faults(isDiskFull: false) }),
             (.corruptState, { try $0.corruption() }),
+            (.timersMoveOn, { try $0.timersMoveOn() }),
         ]
-        if Machine.usesTime { checks.append((.timersMoveOn, { try $0.timersMoveOn() })) }
         if let former { checks.append((.rollingUpgrade, { try $0.rollingUpgrade(from: former) })) }
         return checks
     }

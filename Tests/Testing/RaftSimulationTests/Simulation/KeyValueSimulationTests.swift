@@ -75,8 +75,6 @@ struct KeyValueSimulationTests {
 
     /// The store with one flaw. It takes no snapshots.
     struct BrokenStore: KeyValueLike, StreamingStateMachine {
-        static let usesTime = true
-
         let flaw: Flaw
         private var store = KeyValueMachine()
         private var previous = KeyValueMachine()

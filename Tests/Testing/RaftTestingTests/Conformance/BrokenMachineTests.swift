@@ -89,9 +89,8 @@ struct BrokenMachineTests {
         #expect(report.failures.first?.message.contains("changed with") == true, "\(report)")
     }
 
-    /// Counts only while it has a tracer. It also uses time, so that its suite has all properties.
+    /// Counts only while it has a tracer.
     private struct Traced: TracedStateMachine {
-        static let usesTime = true
         private var hasTracer = false
         private(set) var count = 0
         mutating func useTracer(_ tracer: RaftTracer) { hasTracer = true }
@@ -138,7 +137,7 @@ struct BrokenMachineTests {
         let report = await Self.suite(.outputInHashOrder).check()
         #expect(report.failures.map(\.property) == [.equalOutputs], "\(report)")
         #expect(report.failures.first?.message.contains("the order of a dictionary or a set") == true)
-        #expect(report.skipped.last == "corrupt-views: this needs equal-outputs, which is broken")
+        #expect(report.skipped.last == "equal-timers: this needs equal-outputs, which is broken")
     }
 
     @Test("For a stored state machine the report names the right suite")

@@ -72,7 +72,6 @@ final class FileAccounts: StoredStateMachine {
         var isIndexCorrupt = false
     }
 
-    static let usesTime = true
     /// Version 2 has a third account.
     static let version = 2
 

@@ -8,7 +8,6 @@ struct BrokenTimerTests {
 
     /// Command N holds something for N seconds. Command 0 is the timer's.
     struct Hold: StateMachine {
-        static let usesTime = true
         let fault: Fault?
         var deadline: Duration?
 
@@ -53,16 +52,13 @@ struct BrokenTimerTests {
         await #expect(throws: (any Error).self) { try await check(fault) }
     }
 
-    @Test("A timer without the log's time is reported")
-    func withoutTime() async {
-        struct Forgetful: StateMachine {
-            var nextTimer: CommandTimer<Int>? { CommandTimer(at: .seconds(1), 0) }
-            func apply(_ command: Int, at entry: EntryPosition) {}
+    @Test("A state machine gets the time in a test cluster without asking for it (K3)")
+    func timeInTestCluster() async throws {
+        struct Stopwatch: StateMachine {
+            func apply(_ command: Int, at entry: EntryPosition) -> Int64 { entry.time.components.seconds }
         }
-        let suite = StateMachineConformance(make: { Forgetful() }, command: { _ in 1 }, state: { _ in 0 })
-        let error = await #expect(throws: (any Error).self) {
-            try await suite.check(only: ["refusals"]).requireConformance()
-        }
-        #expect(error.map { "\($0)" }?.contains("usesTime") == true)
+        let cluster = TestCluster(Stopwatch())
+        cluster.advance(by: .seconds(5))
+        #expect(try await cluster.propose(0) == 5)
     }
 }
