@@ -437,7 +437,9 @@ final class Phases {
         guard let base = holders.map(\.disk.image.base.index).min(), !isQuorum(working, of: configurations[0]),
             working.allSatisfy({ $0.disk.image.membership?.audit.isQuarantined($0.id) == true })
         else { return false }
-        let correct = properties.correctMembers
+        // A quarantined state may be right again, after a snapshot has replaced it. Only a comparison could show that,
+        // and it needs a commit (rule H4).
+        let correct = properties.correctMembers.filter { node in !working.contains { $0 === node } }
         return !correct.isEmpty && correct.allSatisfy { $0.disk.image.last.index < base }
     }
 
