@@ -1,8 +1,8 @@
 /// A small deterministic binary coder for `Codable`: the same value gives the same bytes on every node, in every run.
 ///
 /// It is the default codec for state machines with `Codable` commands. Write your own codec if nanoseconds matter: in a
-/// release build, an `Int` takes 50 ns to encode and 25 ns to decode, a structure of two integers 0.4 µs each way. All
-/// functions may be called from any thread.
+/// release build, an `Int` takes 40 ns to encode and 10 ns to decode, a structure of two integers 0.3 µs each way, and
+/// an enum with two associated values 0.5 µs and 1 µs. All functions may be called from any thread.
 ///
 /// ## Format
 ///
@@ -62,8 +62,7 @@ public enum BinaryCoder {
     static func append<Value: Encodable>(_ value: Value, to bytes: inout [UInt8], state: StateCoding?) throws {
         if try DirectPath.write(value, to: &bytes) { return }
         do {
-            let encoded = try BinaryEncodingContext(depth: 0, state: state).encodeAlone(value)
-            if bytes.isEmpty { bytes = encoded } else { bytes += encoded }
+            try BinaryEncodingContext.append(value, to: &bytes, state: state)
         } catch let error as EncodingError {
             throw BinaryCodingError(error)
         }
@@ -86,14 +85,24 @@ public enum BinaryCoder {
         let source = BinarySource(buffer: bytes)
         let end = try source.end(ofValueAt: 0, limit: bytes.count)
         guard end == bytes.count else { throw BinaryCodingError.malformed("has more bytes after the value", at: end) }
+        // A container has no direct path, so it skips the calls of the closure.
+        if source.isContainer(at: 0) {
+            return try decodeInContext(type, from: source, strictly: strictly, state: state)
+        }
         return try DirectPath.read(type, from: source, at: 0) {
-            do {
-                return try BinaryDecodingContext.with(bytes, isStrict: strictly, state: state) {
-                    try $0.decode(type, at: 0, depth: 0)
-                }
-            } catch let error as DecodingError {
-                throw BinaryCodingError(error)
-            }
+            try decodeInContext(type, from: source, strictly: strictly, state: state)
+        }
+    }
+
+    private static func decodeInContext<Value: Decodable>(
+        _ type: Value.Type, from source: BinarySource, strictly: Bool, state: StateCoding?
+    ) throws -> Value {
+        let context = BinaryDecodingContext(source: source, isStrict: strictly, state: state)
+        defer { context.close() }
+        do {
+            return try context.decode(type, at: 0, depth: 0)
+        } catch let error as DecodingError {
+            throw BinaryCodingError(error)
         }
     }
 

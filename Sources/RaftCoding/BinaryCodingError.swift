@@ -45,6 +45,10 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
 
     static func truncated(at offset: Int) -> BinaryCodingError { malformed("ends early", at: offset) }
 
+    static func unknownTag(_ tag: UInt8, at offset: Int) -> BinaryCodingError {
+        malformed("holds the unknown tag \(tag)", at: offset)
+    }
+
     static func mismatch(_ wanted: String, tag: UInt8, at offset: Int) -> BinaryCodingError {
         BinaryCodingError(code: .mismatch, "holds \(BinaryTag.name(of: tag)) instead of \(wanted) at byte \(offset)")
     }

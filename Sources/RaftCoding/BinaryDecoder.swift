@@ -1,25 +1,22 @@
 /// The bytes of one decoding. No pointer outlives it: a decoder that is kept after the decoding reads nothing.
 final class BinaryDecodingContext {
-    private(set) var source: BinarySource
+    // These two change only when the decoding is over, so no access overlaps a change.
+    @exclusivity(unchecked) private(set) var source: BinarySource
     /// The values that were read; nil unless the decoding is strict.
-    private var marks: ReadMarks?
+    @exclusivity(unchecked) private var marks: ReadMarks?
     /// The coding of the state that the bytes belong to; nil for other values.
     private let state: StateCoding?
 
-    private init(source: BinarySource, isStrict: Bool, state: StateCoding?) {
+    /// Creates a context, which the caller must close while `source` is still valid.
+    init(source: BinarySource, isStrict: Bool, state: StateCoding?) {
         self.source = source
         self.state = state
         marks = isStrict ? ReadMarks(byteCount: source.buffer.count) : nil
     }
 
-    /// Runs `body` with a context that is valid until it returns.
-    static func with<Value>(
-        _ bytes: UnsafeRawBufferPointer, isStrict: Bool, state: StateCoding?,
-        _ body: (BinaryDecodingContext) throws -> Value
-    ) rethrows -> Value {
-        let context = BinaryDecodingContext(source: BinarySource(buffer: bytes), isStrict: isStrict, state: state)
-        defer { context.source = BinarySource(buffer: UnsafeRawBufferPointer(start: nil, count: 0)) }
-        return try body(context)
+    func close() {
+        source = BinarySource(buffer: UnsafeRawBufferPointer(start: nil, count: 0))
+        marks.take()?.deallocate()
     }
 
     /// Decodes the value at `offset`, which is nested inside `depth` others.
@@ -40,51 +37,85 @@ final class BinaryDecodingContext {
     private func decodeIndirectly<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
         try checkDepth(depth)
         let tag = try source.byte(at: offset)
-        if tag == BinaryTag.bytes, let data = try FoundationData.read(type, from: source, at: offset) { return data }
-        if tag == BinaryTag.some {
-            guard let optional = type as? any DecodableOptional.Type else {
-                throw BinaryCodingError.mismatch(type, tag: BinaryTag.some, at: offset)
+        if tag == BinaryTag.bytes, FoundationData.isData(type) {
+            return try FoundationData.read(type, from: source, at: offset)
+        }
+        if tag == BinaryTag.some { return try decodeNestedOptional(type, at: offset, depth: depth) }
+        if tag == BinaryTag.fields {
+            let traits = TypeTraits.of(type)
+            if let evolved = traits.evolved { return try decode(type, evolved: evolved, at: offset, depth: depth) }
+            if let dictionary = traits.decodedFromFields {
+                let fields = try FieldsDecoder(BinaryDecoder(context: self, offset: offset, depth: depth + 1))
+                return try dictionary.decodeFields(fields, as: type)
             }
-            let content = try nestedContent(at: offset)
-            return try optional.decodeContent(as: type, from: self, at: content, depth: depth + 1)
         }
-        guard tag == BinaryTag.fields, let evolved = type as? any EvolvedCodable.Type else {
-            return try initialise(type, at: offset, depth: depth)
+        return try initialise(type, at: offset, depth: depth)
+    }
+
+    // Rare cases are never inlined, because a function looks up the generic types of all its variables on entry.
+
+    @inline(never)
+    private func decodeNestedOptional<Value>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
+        guard let optional = type as? any DecodableOptional.Type else {
+            throw BinaryCodingError.mismatch(type, tag: BinaryTag.some, at: offset)
         }
+        return try optional.decodeContent(as: type, from: self, at: try nestedContent(at: offset), depth: depth + 1)
+    }
+
+    @inline(never)
+    private func decode<Value: Decodable>(
+        _ type: Value.Type, evolved: any EvolvedCodable.Type, at offset: Int, depth: Int
+    ) throws -> Value {
         let value = try source.translate(at: offset, to: .properties, evolved.fieldChanges).withUnsafeBytes { bytes in
-            try Self.with(bytes, isStrict: marks != nil, state: state) { context in
-                let value = try context.initialise(type, at: 0, depth: depth)
-                try context.finish(value, at: 0)
-                return value
-            }
+            let context = Self(source: BinarySource(buffer: bytes), isStrict: marks != nil, state: state)
+            defer { context.close() }
+            let value = try context.initialise(type, at: 0, depth: depth)
+            try context.finish(value, at: 0)
+            return value
         }
         marks?.markDecoded(at: offset)
         return value
     }
 
+    @inline(__always)
     private func initialise<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
         do {
             return try Value(from: BinaryDecoder(context: self, offset: offset, depth: depth + 1))
-        } catch DecodingError.typeMismatch(let failed, let reason) {
-            // The error of a synthesised enum does not name the case.
-            guard reason.debugDescription.hasPrefix("Invalid number of keys"), failed == type,
-                let fields = try? source.fields(in: source.contents(of: BinaryTag.fields, at: offset)),
-                fields.count == 1
-            else { throw DecodingError.typeMismatch(failed, reason) }
-            throw BinaryCodingError.unknownCase(try source.text(in: fields[0].name), of: type)
+        } catch {
+            throw explain(error, of: type, at: offset)
+        }
+    }
+
+    /// Returns `error`, or a better one if it is that of a synthesised enum, which does not name the unknown case.
+    @inline(never)
+    private func explain(_ error: any Error, of type: Any.Type, at offset: Int) -> any Error {
+        guard case DecodingError.typeMismatch(let failed, let reason) = error,
+            reason.debugDescription.hasPrefix("Invalid number of keys"), failed == type,
+            let fields = try? FieldIndex(source.contents(of: BinaryTag.fields, at: offset), of: source),
+            fields.count == 1
+        else { return error }
+        do {
+            return BinaryCodingError.unknownCase(try source.text(in: fields[0]), of: type)
+        } catch {
+            return error
         }
     }
 
     /// Marks the value at `offset` as read. A strict decoding throws if `value` lacks some of its data.
+    @inline(__always)
     private func finish<Value>(_ value: Value, at offset: Int) throws {
-        guard let unread = try marks?.unread(inside: offset, of: source) else { return }
-        if !unread.isEmpty, let lost = try firstLost(of: unread, in: value) {
-            throw BinaryCodingError.unread(lost.path.joined(separator: "."), by: Value.self)
+        guard let marks else { return }
+        if source.isContainer(at: offset) {
+            let unread = try marks.unread(inside: offset, of: source)
+            if !unread.isEmpty, let lost = try firstLost(of: unread, in: value) {
+                throw BinaryCodingError.unread(lost.path.joined(separator: "."), by: Value.self)
+            }
         }
-        marks?.markDecoded(at: offset)
+        marks.markDecoded(at: offset)
     }
 
     /// Returns an unread value that `decoded` does not write again. Constants and derived fields are not lost.
+    @inline(never)
     private func firstLost(of unread: [StoredValue], in decoded: some Any) throws -> StoredValue? {
         var bytes: [UInt8] = []
         guard let encodable = decoded as? any Encodable,
@@ -105,6 +136,7 @@ final class BinaryDecodingContext {
     }
 
     /// Returns the contents of the container at `offset`.
+    @inline(__always)
     func open(_ tag: UInt8, at offset: Int) throws(BinaryCodingError) -> Range<Int> {
         let contents = try source.contents(of: tag, at: offset)
         marks?.markOpened(at: offset)
@@ -145,6 +177,9 @@ final class BinaryDecodingContext {
 
 /// The `Decoder` of one value, at an offset in the encoded bytes.
 struct BinaryDecoder: Decoder {
+    /// The type of the keyed container for each type of key, with its conformance.
+    private static let containerTypes = TypeCache()
+
     let context: BinaryDecodingContext
     let offset: Int
     /// The nesting depth of values inside this one.
@@ -155,7 +190,10 @@ struct BinaryDecoder: Decoder {
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
-        KeyedDecodingContainer(try BinaryKeyedDecodingContainer(self))
+        let container = Self.containerTypes.value(for: type) { () -> any KeyedDecoding<Key>.Type in
+            BinaryKeyedDecodingContainer<Key>.self
+        }
+        return try container.open(self)
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer { try BinaryUnkeyedDecodingContainer(self) }
@@ -168,96 +206,6 @@ struct BinaryDecoder: Decoder {
     func inner(at offset: Int) throws -> BinaryDecoder {
         try context.checkDepth(depth)
         return BinaryDecoder(context: context, offset: offset, depth: depth + 1)
-    }
-}
-
-/// The fields of a value being decoded, found by a binary search.
-struct BinaryKeyedDecodingContainer<Key: CodingKey>: KeyedDecodingContainerProtocol {
-    private let decoder: BinaryDecoder
-    private let fields: [BinarySource.Field]
-
-    init(_ decoder: BinaryDecoder) throws {
-        self.decoder = decoder
-        let contents = try decoder.context.open(BinaryTag.fields, at: decoder.offset)
-        fields = try decoder.context.source.sortedFields(in: contents)
-    }
-
-    var codingPath: [any CodingKey] { [] }
-
-    var allKeys: [Key] {
-        let source = decoder.context.source
-        return fields.compactMap { field in
-            guard let name = try? source.text(in: field.name) else { return nil }
-            return Key(stringValue: name)
-        }
-    }
-
-    func contains(_ key: Key) -> Bool { find(key.stringValue) != nil }
-
-    func decodeNil(forKey key: Key) throws -> Bool { try decoder.context.isNil(at: try offset(of: key.stringValue)) }
-
-    func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
-        do {
-            return try decoder.context.decode(type, at: try offset(of: key.stringValue), depth: decoder.depth)
-        } catch let error as BinaryCodingError {
-            throw error.inField(key.stringValue)
-        }
-    }
-
-    // Without these two, the standard library's versions would be preferred to the generic one above, and would throw.
-    func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 {
-        try decoder.context.decode(type, at: try offset(of: key.stringValue), depth: decoder.depth)
-    }
-    func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 {
-        try decoder.context.decode(type, at: try offset(of: key.stringValue), depth: decoder.depth)
-    }
-
-    func decodeIfPresent<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value? {
-        guard let offset = find(key.stringValue) else { return nil }
-        do {
-            return try decoder.context.decodeIfNotNil(type, at: offset, depth: decoder.depth)
-        } catch let error as BinaryCodingError {
-            throw error.inField(key.stringValue)
-        }
-    }
-
-    func nestedContainer<NestedKey: CodingKey>(
-        keyedBy type: NestedKey.Type, forKey key: Key
-    ) throws -> KeyedDecodingContainer<NestedKey> {
-        try nestedDecoder(key.stringValue).container(keyedBy: type)
-    }
-
-    func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer {
-        try nestedDecoder(key.stringValue).unkeyedContainer()
-    }
-
-    func superDecoder() throws -> any Decoder { try nestedDecoder("super") }
-
-    func superDecoder(forKey key: Key) throws -> any Decoder { try nestedDecoder(key.stringValue) }
-
-    private func nestedDecoder(_ name: String) throws -> BinaryDecoder { try decoder.inner(at: try offset(of: name)) }
-
-    private func offset(of name: String) throws(BinaryCodingError) -> Int {
-        guard let offset = find(name) else { throw .missing(name) }
-        return offset
-    }
-
-    /// Returns the offset of the value of the field `name`.
-    private func find(_ name: String) -> Int? {
-        let source = decoder.context.source
-        var name = name
-        return name.withUTF8 { text in
-            let name = UnsafeRawBufferPointer(text)
-            var low = 0
-            var high = fields.count
-            while low < high {
-                let middle = (low + high) / 2
-                let order = BinarySource.order(source.slice(fields[middle].name), name)
-                if order == 0 { return fields[middle].value }
-                if order < 0 { low = middle + 1 } else { high = middle }
-            }
-            return nil
-        }
     }
 }
 
@@ -298,6 +246,7 @@ struct BinaryUnkeyedDecodingContainer: UnkeyedDecodingContainer {
         return try next { _ in true }
     }
 
+    @inline(__always)
     mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value { try decodeNext(type) }
     mutating func decode(_ type: Int128.Type) throws -> Int128 { try decodeNext(type) }
     mutating func decode(_ type: UInt128.Type) throws -> UInt128 { try decodeNext(type) }
@@ -352,6 +301,7 @@ struct BinarySingleValueDecodingContainer: SingleValueDecodingContainer {
 
     func decodeNil() -> Bool { (try? decoder.context.isNil(at: decoder.offset)) ?? false }
 
+    @inline(__always)
     func decode<Value: Decodable>(_ type: Value.Type) throws -> Value { try decodeValue(type) }
     func decode(_ type: Int128.Type) throws -> Int128 { try decodeValue(type) }
     func decode(_ type: UInt128.Type) throws -> UInt128 { try decodeValue(type) }

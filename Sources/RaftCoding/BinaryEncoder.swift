@@ -1,5 +1,8 @@
 /// The `Encoder` of one value, at a level of an encoding.
 struct BinaryEncoder: Encoder {
+    /// The type of the keyed container for each type of key, with its conformance.
+    private static let containerTypes = TypeCache()
+
     let context: BinaryEncodingContext
     let level: Int
 
@@ -9,7 +12,10 @@ struct BinaryEncoder: Encoder {
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
         context.open(.fields, at: level)
-        return KeyedEncodingContainer(BinaryKeyedEncodingContainer(context: context, level: level))
+        let container = Self.containerTypes.value(for: type) { () -> any KeyedEncoding<Key>.Type in
+            BinaryKeyedEncodingContainer<Key>.self
+        }
+        return container.open(self)
     }
 
     func unkeyedContainer() -> any UnkeyedEncodingContainer {
@@ -23,8 +29,19 @@ struct BinaryEncoder: Encoder {
     }
 }
 
+/// A keyed container whose type can be cached, for the reason that ``KeyedDecoding`` gives.
+protocol KeyedEncoding<Key>: KeyedEncodingContainerProtocol {
+    init(context: BinaryEncodingContext, level: Int)
+}
+
+extension KeyedEncoding {
+    static func open(_ encoder: BinaryEncoder) -> KeyedEncodingContainer<Key> {
+        KeyedEncodingContainer(Self(context: encoder.context, level: encoder.level))
+    }
+}
+
 /// The fields of a value that is being encoded.
-struct BinaryKeyedEncodingContainer<Key: CodingKey>: KeyedEncodingContainerProtocol {
+struct BinaryKeyedEncodingContainer<Key: CodingKey>: KeyedEncoding {
     let context: BinaryEncodingContext
     let level: Int
 
@@ -34,6 +51,7 @@ struct BinaryKeyedEncodingContainer<Key: CodingKey>: KeyedEncodingContainerProto
         try context.field(key.stringValue, at: level) { context.encodeNil() }
     }
 
+    @inline(__always)
     func encode<Value: Encodable>(_ value: Value, forKey key: Key) throws {
         try context.field(key.stringValue, at: level) { try context.encode(value) }
     }
@@ -84,6 +102,7 @@ struct BinaryUnkeyedEncodingContainer: UnkeyedEncodingContainer {
 
     func encodeNil() throws { try context.element(at: level) { context.encodeNil() } }
 
+    @inline(__always)
     func encode<Value: Encodable>(_ value: Value) throws {
         try context.element(at: level) { try context.encode(value) }
     }
@@ -113,6 +132,7 @@ struct BinarySingleValueEncodingContainer: SingleValueEncodingContainer {
 
     func encodeNil() throws { try context.element(at: level) { context.encodeNil() } }
 
+    @inline(__always)
     func encode<Value: Encodable>(_ value: Value) throws {
         try context.element(at: level) { try context.encode(value) }
     }

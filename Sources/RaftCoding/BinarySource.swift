@@ -17,6 +17,7 @@ struct BinarySource {
     }
 
     /// Returns the range of the bytes whose length is stored at `offset`.
+    @inline(__always)
     func block(at offset: Int, limit: Int) throws(BinaryCodingError) -> Range<Int> {
         guard offset < limit else { throw .truncated(at: offset) }
         let short = Int(try byte(at: offset))
@@ -33,6 +34,7 @@ struct BinarySource {
 
     /// Returns the end of the value at `offset`, which must not be after `limit`. The content of the value is not
     /// checked.
+    @inline(__always)
     func end(ofValueAt offset: Int, limit: Int) throws(BinaryCodingError) -> Int {
         let limit = min(limit, buffer.count)
         var offset = offset
@@ -47,14 +49,15 @@ struct BinarySource {
         case BinaryTag.text, BinaryTag.bytes: return try block(at: offset + 1, limit: limit).upperBound
         case BinaryTag.sequence, BinaryTag.fields: size = 4 + Int(try load(UInt32.self, at: offset + 1))
         case BinaryTag.natural...BinaryTag.natural + 4, BinaryTag.negative...BinaryTag.negative + 4:
-            size = 1 << Int(tag & 7)
-        default: throw .malformed("holds the unknown tag \(tag)", at: offset)
+            size = 1 &<< Int(tag & 7)
+        default: throw .unknownTag(tag, at: offset)
         }
         guard size < limit - offset else { throw .truncated(at: offset) }
         return offset + 1 + size
     }
 
     /// Returns the range of the contents of the sequence or the fields at `offset`.
+    @inline(__always)
     func contents(of tag: UInt8, at offset: Int) throws(BinaryCodingError) -> Range<Int> {
         let found = try byte(at: offset)
         guard found == tag else { throw .mismatch(BinaryTag.name(of: tag), tag: found, at: offset) }
@@ -65,61 +68,49 @@ struct BinarySource {
     }
 
     /// Returns whether `lhs` is before `rhs` in the order of unsigned bytes. A prefix comes before a longer string.
+    @inline(__always)
     func precedes(_ lhs: Range<Int>, _ rhs: Range<Int>) -> Bool {
         Self.order(slice(lhs), slice(rhs)) < 0
     }
 
     /// Returns the bytes in `range`; none if it is out of bounds.
+    @inline(__always)
     func slice(_ range: Range<Int>) -> UnsafeRawBufferPointer {
-        guard range.lowerBound >= 0, range.upperBound <= buffer.count else {
+        guard range.lowerBound >= 0, range.upperBound <= buffer.count, let start = buffer.baseAddress else {
             return UnsafeRawBufferPointer(start: nil, count: 0)
         }
-        return UnsafeRawBufferPointer(rebasing: buffer[range])
+        return UnsafeRawBufferPointer(start: start + range.lowerBound, count: range.upperBound &- range.lowerBound)
     }
 
     /// Returns a negative number, zero or a positive number if `lhs` is before, equal to or after `rhs`.
+    @inline(__always)
     static func order(_ lhs: UnsafeRawBufferPointer, _ rhs: UnsafeRawBufferPointer) -> Int {
-        for index in 0..<min(lhs.count, rhs.count) where lhs[index] != rhs[index] {
-            return Int(lhs[index]) - Int(rhs[index])
-        }
-        return lhs.count - rhs.count
-    }
-}
-
-extension BinarySource {
-    /// The offsets of a field, its name and its value.
-    struct Field {
-        let start: Int
-        let name: Range<Int>
-        let value: Int
-        let end: Int
-
-        var whole: Range<Int> { start..<end }
+        let index = sharedCount(lhs, rhs)
+        return index < min(lhs.count, rhs.count) ? Int(lhs[index]) - Int(rhs[index]) : lhs.count - rhs.count
     }
 
-    /// Returns the fields in `range`, in their stored order.
-    func fields(in range: Range<Int>) throws(BinaryCodingError) -> [Field] {
-        var fields: [Field] = []
-        var offset = range.lowerBound
-        while offset < range.upperBound {
-            let name = try block(at: offset, limit: range.upperBound)
-            let end = try end(ofValueAt: name.upperBound, limit: range.upperBound)
-            fields.append(Field(start: offset, name: name, value: name.upperBound, end: end))
-            offset = end
-        }
-        return fields
+    /// Returns the length of the longest common prefix.
+    @inline(__always)
+    static func sharedCount(_ lhs: UnsafeRawBufferPointer, _ rhs: UnsafeRawBufferPointer) -> Int {
+        let count = min(lhs.count, rhs.count)
+        var index = 0
+        while index < count, lhs[index] == rhs[index] { index += 1 }
+        return index
     }
 
-    /// Returns the fields in `range`, whose names must be valid UTF-8 and in ascending order.
-    func sortedFields(in range: Range<Int>) throws(BinaryCodingError) -> [Field] {
-        let fields = try fields(in: range)
-        for (index, field) in fields.enumerated() {
-            guard index == 0 || precedes(fields[index - 1].name, field.name) else {
-                throw .malformed("holds a field out of order", at: field.start)
-            }
-            if slice(field.name).contains(where: { $0 >= 0x80 }) { _ = try text(in: field.name) }
-        }
-        return fields
+    @inline(__always)
+    func isASCII(_ range: Range<Int>) -> Bool {
+        let bytes = slice(range)
+        var index = 0
+        while index < bytes.count, bytes[index] < 0x80 { index += 1 }
+        return index == bytes.count
+    }
+
+    /// Returns the range of the name of the field at `offset`, and the end of its value, which follows the name.
+    @inline(__always)
+    func field(at offset: Int, limit: Int) throws(BinaryCodingError) -> (name: Range<Int>, end: Int) {
+        let name = try block(at: offset, limit: limit)
+        return (name, try end(ofValueAt: name.upperBound, limit: limit))
     }
 }
 
@@ -195,6 +186,9 @@ extension BinarySource {
     }
 
     func text(in range: Range<Int>) throws(BinaryCodingError) -> String {
+        // Unlike this initialiser, the validating one looks up two generic types at each call. For a long text
+        // it is faster.
+        if range.count <= 256, isASCII(range) { return String(decoding: slice(range), as: UTF8.self) }
         guard let text = String(validating: slice(range), as: UTF8.self) else {
             throw .malformed("has text that is not UTF-8", at: range.lowerBound)
         }

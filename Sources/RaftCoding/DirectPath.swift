@@ -7,7 +7,7 @@
 enum DirectPath {
     /// Appends `value` if it has one of these types, else returns false.
     @inline(__always)
-    static func write<Value>(_ value: Value, to bytes: inout [UInt8]) throws -> Bool {
+    static func write<Value>(_ value: Value, to bytes: inout some ByteSink & ~Copyable) throws -> Bool {
         switch MemoryLayout<Value>.size {
         case 1:
             return try put(value, as: UInt8.self, &bytes) || put(value, as: Bool.self, &bytes)
@@ -101,7 +101,7 @@ enum DirectPath {
 
     @inline(__always)
     private static func put<Value, Direct: DirectValue>(
-        _ value: Value, as direct: Direct.Type, _ bytes: inout [UInt8]
+        _ value: Value, as direct: Direct.Type, _ bytes: inout some ByteSink & ~Copyable
     ) throws -> Bool {
         guard Value.self == direct else { return false }
         try unsafeBitCast(value, to: direct).append(to: &bytes)
@@ -110,13 +110,13 @@ enum DirectPath {
 
     @inline(__always)
     private static func putOptional<Value, Direct: DirectValue>(
-        _ value: Value, as direct: Direct.Type, _ bytes: inout [UInt8]
+        _ value: Value, as direct: Direct.Type, _ bytes: inout some ByteSink & ~Copyable
     ) throws -> Bool {
         guard Value.self == Direct?.self else { return false }
         if let content = unsafeBitCast(value, to: Direct?.self) {
             try content.append(to: &bytes)
         } else {
-            bytes.append(BinaryTag.nothing)
+            bytes.append(byte: BinaryTag.nothing)
         }
         return true
     }
@@ -139,13 +139,13 @@ enum DirectPath {
 
 /// A type that is written and read without an `Encoder`.
 protocol DirectValue {
-    func append(to bytes: inout [UInt8]) throws(BinaryCodingError)
+    func append(to bytes: inout some ByteSink & ~Copyable) throws(BinaryCodingError)
     static func read(from source: BinarySource, at offset: Int) throws(BinaryCodingError) -> Self
 }
 
 extension FixedWidthInteger {
     @inline(__always)
-    func append(to bytes: inout [UInt8]) {
+    func append(to bytes: inout some ByteSink & ~Copyable) {
         if Self.bitWidth > 64, Int64(exactly: self) == nil, UInt64(exactly: self) == nil {
             appendWide(to: &bytes)
         } else if self >= 0 {
@@ -159,11 +159,10 @@ extension FixedWidthInteger {
         try source.integer(Self.self, at: offset)
     }
 
-    private static func append(_ value: UInt64, to bytes: inout [UInt8]) {
+    private static func append(_ value: UInt64, to bytes: inout some ByteSink & ~Copyable) {
         let kind = BinaryTag.natural
         if value <= UInt8.max {
-            bytes.append(kind)
-            bytes.append(UInt8(truncatingIfNeeded: value))
+            bytes.append(tag: kind, UInt8(truncatingIfNeeded: value))
         } else if value <= UInt16.max {
             bytes.append(tag: kind + 1, UInt16(truncatingIfNeeded: value))
         } else if value <= UInt32.max {
@@ -173,7 +172,7 @@ extension FixedWidthInteger {
         }
     }
 
-    private static func append(negative value: Int64, to bytes: inout [UInt8]) {
+    private static func append(negative value: Int64, to bytes: inout some ByteSink & ~Copyable) {
         let kind = BinaryTag.negative
         if value >= Int8.min {
             bytes.append(tag: kind, Int8(truncatingIfNeeded: value))
@@ -186,7 +185,7 @@ extension FixedWidthInteger {
         }
     }
 
-    private func appendWide(to bytes: inout [UInt8]) {
+    private func appendWide(to bytes: inout some ByteSink & ~Copyable) {
         if self >= 0 {
             bytes.append(tag: BinaryTag.natural + 4, UInt128(truncatingIfNeeded: self))
         } else {
@@ -209,7 +208,7 @@ extension UInt64: DirectValue {}
 extension UInt128: DirectValue {}
 
 extension Bool: DirectValue {
-    func append(to bytes: inout [UInt8]) { bytes.append(self ? BinaryTag.yes : BinaryTag.no) }
+    func append(to bytes: inout some ByteSink & ~Copyable) { bytes.append(byte: self ? BinaryTag.yes : BinaryTag.no) }
 
     static func read(from source: BinarySource, at offset: Int) throws(BinaryCodingError) -> Bool {
         try source.bool(at: offset)
@@ -217,7 +216,7 @@ extension Bool: DirectValue {
 }
 
 extension Float: DirectValue {
-    func append(to bytes: inout [UInt8]) { bytes.append(tag: BinaryTag.float, bitPattern) }
+    func append(to bytes: inout some ByteSink & ~Copyable) { bytes.append(tag: BinaryTag.float, bitPattern) }
 
     static func read(from source: BinarySource, at offset: Int) throws(BinaryCodingError) -> Float {
         try source.float(at: offset)
@@ -225,7 +224,7 @@ extension Float: DirectValue {
 }
 
 extension Double: DirectValue {
-    func append(to bytes: inout [UInt8]) { bytes.append(tag: BinaryTag.double, bitPattern) }
+    func append(to bytes: inout some ByteSink & ~Copyable) { bytes.append(tag: BinaryTag.double, bitPattern) }
 
     static func read(from source: BinarySource, at offset: Int) throws(BinaryCodingError) -> Double {
         try source.double(at: offset)
@@ -233,8 +232,8 @@ extension Double: DirectValue {
 }
 
 extension String: DirectValue {
-    func append(to bytes: inout [UInt8]) throws(BinaryCodingError) {
-        bytes.append(BinaryTag.text)
+    func append(to bytes: inout some ByteSink & ~Copyable) throws(BinaryCodingError) {
+        bytes.append(byte: BinaryTag.text)
         try bytes.append(lengthAndTextOf: self)
     }
 
@@ -244,36 +243,13 @@ extension String: DirectValue {
 }
 
 extension Array: DirectValue where Element == UInt8 {
-    func append(to bytes: inout [UInt8]) throws(BinaryCodingError) {
-        bytes.append(BinaryTag.bytes)
+    func append(to bytes: inout some ByteSink & ~Copyable) throws(BinaryCodingError) {
+        bytes.append(byte: BinaryTag.bytes)
         try bytes.append(length: count)
-        bytes.append(contentsOf: self)
+        withUnsafeBytes { bytes.append(raw: $0) }
     }
 
     static func read(from source: BinarySource, at offset: Int) throws(BinaryCodingError) -> [UInt8] {
         try source.bytes(at: offset)
-    }
-}
-
-extension [UInt8] {
-    @inline(__always)
-    fileprivate mutating func append<Value: FixedWidthInteger>(tag: UInt8, _ value: Value) {
-        append(tag)
-        Swift.withUnsafeBytes(of: value.littleEndian) { raw in append(contentsOf: raw) }
-    }
-
-    /// Appends a length: one byte up to 254, else `FF` and four bytes.
-    mutating func append(length: Int) throws(BinaryCodingError) {
-        if length < 0xFF {
-            append(UInt8(truncatingIfNeeded: length))
-        } else {
-            guard let length = UInt32(exactly: length) else { throw .tooLarge }
-            append(tag: 0xFF, length)
-        }
-    }
-
-    mutating func append(lengthAndTextOf text: String) throws(BinaryCodingError) {
-        try append(length: text.utf8.count)
-        append(contentsOf: text.utf8)
     }
 }

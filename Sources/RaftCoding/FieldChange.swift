@@ -77,8 +77,8 @@ extension BinarySource {
         }
         let own = changes.filter { $0.path.count == 1 }
         var translated: [(name: Substring, value: [UInt8])] = []
-        for field in try sortedFields(in: try contents(of: BinaryTag.fields, at: offset)) {
-            let found = try text(in: field.name)[...]
+        for field in try FieldIndex(sorted: try contents(of: BinaryTag.fields, at: offset), of: self) {
+            let found = try text(in: field)[...]
             let renamed = own.first { $0.newName == found }
             let declared = own.first { $0.path.first == found }
             guard naming == .properties || declared == nil || renamed != nil else {
@@ -90,7 +90,7 @@ extension BinarySource {
             guard let name = naming == .stored || change == nil ? stored : change?.newName else { continue }
             let inner = changes.filter { $0.path.count > 1 && $0.path.first == stored }
                 .map { FieldChange(path: $0.path.dropFirst(), newName: $0.newName) }
-            translated.append((name, try translate(at: field.value, to: naming, inner)))
+            translated.append((name, try translate(at: field.upperBound, to: naming, inner)))
         }
         translated.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
         for (field, next) in zip(translated, translated.dropFirst()) where field.name.utf8.elementsEqual(next.name.utf8)

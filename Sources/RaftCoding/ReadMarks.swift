@@ -2,15 +2,21 @@
 struct ReadMarks {
     /// One bit for each byte. That of a value's tag is set once the value is decoded and checked. The next one is set
     /// for a container that is opened, whose header is longer than its tag.
-    private var bits: [UInt64]
+    private let bits: UnsafeMutableRawBufferPointer
 
-    init(byteCount: Int) { bits = Array(repeating: 0, count: byteCount / 64 + 1) }
+    /// Allocates the marks, which the caller must deallocate. An array would cost as much as decoding a field.
+    init(byteCount: Int) {
+        bits = .allocate(byteCount: byteCount / 8 + 1, alignment: 1)
+        bits.initializeMemory(as: UInt8.self, repeating: 0)
+    }
 
-    mutating func markDecoded(at offset: Int) { mark(offset) }
-    mutating func markOpened(at offset: Int) { mark(offset + 1) }
+    func deallocate() { bits.deallocate() }
 
-    private mutating func mark(_ offset: Int) { bits[offset / 64] |= 1 << UInt64(offset % 64) }
-    private func isMarked(_ offset: Int) -> Bool { bits[offset / 64] & 1 << UInt64(offset % 64) != 0 }
+    func markDecoded(at offset: Int) { mark(offset) }
+    func markOpened(at offset: Int) { mark(offset + 1) }
+
+    private func mark(_ offset: Int) { bits[offset >> 3] |= 1 &<< (offset & 7) }
+    private func isMarked(_ offset: Int) -> Bool { bits[offset >> 3] & 1 &<< (offset & 7) != 0 }
 
     /// Returns the values inside the container at `offset` that are neither read nor nil. It is empty for other values.
     func unread(inside offset: Int, of source: BinarySource) throws(BinaryCodingError) -> [StoredValue] {
@@ -52,6 +58,7 @@ extension BinarySource {
         if let name = element.name { try text(in: name) } else { "\(element.position)" }
     }
 
+    @inline(__always)
     fileprivate func forEachElement(
         inside offset: Int, _ body: (Element) throws(BinaryCodingError) -> Void
     ) throws(BinaryCodingError) {

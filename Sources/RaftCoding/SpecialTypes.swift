@@ -1,25 +1,59 @@
 // Types whose own `encode(to:)` is not enough: sets, dictionaries, optionals, and Foundation's `Data`.
 
+/// The ways in which a type is special. The casts that find them are made once for each type.
+struct TypeTraits {
+    private static let cache = TypeCache()
+
+    let evolved: (any EvolvedCodable.Type)?
+    /// Whether a value may be ``HashOrdered``: a cast also finds a set or a dictionary inside an optional.
+    let mayBeHashOrdered: Bool
+    /// The number of values in an entry of a ``HashTree``; nil for other types.
+    let valuesPerTreeEntry: Int?
+    /// The type, if it is a dictionary that is encoded as fields with a ``FieldKey``.
+    let encodedAsFields: (any FieldsEncodable.Type)?
+    /// The type, if it is a dictionary that is decoded from such fields.
+    let decodedFromFields: (any FieldsDecodable.Type)?
+
+    @inline(__always)
+    static func of(_ type: Any.Type) -> TypeTraits { cache.value(for: type) { TypeTraits(type) } }
+
+    @inline(never)
+    private init(_ type: Any.Type) {
+        evolved = type as? any EvolvedCodable.Type
+        mayBeHashOrdered = type is any HashOrdered.Type || type is any NestableOptional.Type
+        valuesPerTreeEntry = HashTree.valuesPerEntry(of: type)
+        encodedAsFields = type as? any FieldsEncodable.Type
+        decodedFromFields = type as? any FieldsDecodable.Type
+    }
+}
+
 /// Foundation's `Data`, which has the format of `[UInt8]` here. By itself it would encode each byte as an integer.
 enum FoundationData {
     /// The type; nil in a program without Foundation. It is found by its mangled name, so that this module need not
     /// link Foundation, and other types pay for one comparison and not for a cast. On macOS it is in another module.
     private static let type = _typeByName("20FoundationEssentials4DataV") ?? _typeByName("10Foundation4DataV")
 
+    @inline(__always)
+    static func isData(_ other: Any.Type) -> Bool { other == type }
+
     /// Returns the bytes of `value`; nil if it is not a `Data`.
     @inline(__always)
     static func bytes<Value>(of value: Value) -> [UInt8]? {
-        guard Value.self == type, let data = value as? any Sequence<UInt8> else { return nil }
+        guard isData(Value.self), let data = value as? any Sequence<UInt8> else { return nil }
         return Array(data)
     }
 
-    /// Returns the value at `offset`; nil if `Value` is not `Data`.
-    static func read<Value>(_: Value.Type, from source: BinarySource, at offset: Int) throws -> Value? {
-        guard Value.self == type, let collection = type as? any RangeReplaceableCollection.Type else { return nil }
+    /// Returns the value at `offset`.
+    /// - Precondition: `Value` is `Data`.
+    @inline(never)
+    static func read<Value>(_: Value.Type, from source: BinarySource, at offset: Int) throws -> Value {
         func make<Bytes: RangeReplaceableCollection>(_: Bytes.Type, _ bytes: [UInt8]) -> Value? {
             (bytes as? [Bytes.Element]).map { Bytes($0) } as? Value
         }
-        return make(collection, try source.bytes(at: offset))
+        guard let collection = type as? any RangeReplaceableCollection.Type,
+            let data = make(collection, try source.bytes(at: offset))
+        else { throw BinaryCodingError.mismatch(Value.self, tag: BinaryTag.bytes, at: offset) }
+        return data
     }
 }
 
@@ -59,9 +93,7 @@ extension Dictionary: HashOrdered where Key: Encodable, Value: Encodable {
 /// their names, so that programs need not build their module.
 enum HashTree {
     /// Returns the number of values in one entry of a type that was encoded as a sequence; nil if its order counts.
-    static func valuesPerEntry<Value>(of type: Value.Type) -> Int? {
-        // Arrays have the size of a pointer and these types do not, so arrays do not pay for the name.
-        guard MemoryLayout<Value>.size != MemoryLayout<[Int]>.size else { return nil }
+    static func valuesPerEntry(of type: Any.Type) -> Int? {
         let name = _typeName(type, qualified: true).utf8
         guard name.last == UInt8(ascii: ">") else { return nil }
         if name.starts(with: "HashTreeCollections.TreeSet<".utf8) { return 1 }

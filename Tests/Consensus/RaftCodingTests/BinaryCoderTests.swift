@@ -157,6 +157,33 @@ struct BinaryCoderTests {
         #expect(try bytes == BinaryCoder.encode(["": 1, "a": 3, "ab": 2, "b": 4, "c": 5]))
     }
 
+    @Test("Names are sorted by all their bytes, also after a long common prefix", arguments: ["", "a common prefix"])
+    func longNamesAreSorted(_ prefix: String) throws {
+        let names = ["", "\0", "12345678", "12345678\0", "12345678a", "12345678b", "2", "ž"].map { prefix + $0 }
+        let bytes = try BinaryCoder.encode(Written(names: names.reversed() + [names[4]]))
+        // The decoder rejects names that are out of order, or occur twice.
+        let positions = try BinaryCoder.decode([String: Int].self, from: bytes)
+        #expect(names.map { positions[$0] } == [7, 6, 5, 4, 8, 2, 1, 0])
+    }
+
+    @Test("Each field is found, whatever the number and the size of those before it", arguments: [1, 7, 8, 9, 300])
+    func fieldsAreFound(_ count: Int) throws {
+        for length in [0, 240, 250, 300] {
+            let padding = String(repeating: "x", count: length)
+            let fields = Dictionary(uniqueKeysWithValues: (0..<count).map { ("\($0)\(padding)", $0) })
+            try expectRoundTrip(fields)
+            try expectRoundTrip(Interleaved(left: [], right: fields, tail: 0))
+        }
+    }
+
+    @Test("A dictionary with integer keys has their digits as names, and rejects other names")
+    func integerKeys() throws {
+        #expect(try BinaryCoder.encode([-1: 1, 10: 2, 9: 3]) == BinaryCoder.encode(["-1": 1, "10": 2, "9": 3]))
+        let bytes = try BinaryCoder.encode(["1": 1, "x": 2])
+        let error = #expect(throws: BinaryCodingError.self) { try BinaryCoder.decode([Int: Int].self, from: bytes) }
+        #expect(error?.description == "was refused: Expected Int key but found String key instead.")
+    }
+
     @Test("Five values have the bytes that the format documents")
     func goldenBytes() throws {
         #expect(try BinaryCoder.encode(300) == [0x11, 0x2C, 0x01])
