@@ -8,7 +8,7 @@ package struct Versions: Hashable, Codable, Sendable {
     package var name: String
 
     /// The highest feature level that this release knows.
-    package static let knownFeatures = 1
+    package static let knownFeatures = 2
     /// The versions of the first release.
     package static let first = Versions(machine: 1, features: 1)
 
@@ -17,6 +17,9 @@ package struct Versions: Hashable, Codable, Sendable {
         self.features = features
         self.name = name
     }
+
+    /// Whether leaders put keys for random values into the log, which begins with feature level 2 (rule C23).
+    package var hasRandomKeys: Bool { features >= 2 }
 
     /// Returns whether a release with these versions can take part in a cluster that uses `other`.
     package func includes(_ other: Versions) -> Bool { machine >= other.machine && features >= other.features }
@@ -27,6 +30,12 @@ package struct Versions: Hashable, Codable, Sendable {
         guard name != other.name, !name.isEmpty, !other.name.isEmpty else { return nil }
         return "the cluster has the state machine '\(name)', and \(owner) has '\(other.name)': start it with the "
             + "state machine of the cluster; if you renamed the type, return the former name from `StateMachine.name`"
+    }
+
+    /// Raises each version to that in `other`, if that is higher.
+    package mutating func raise(to other: Versions) {
+        machine = max(machine, other.machine)
+        features = max(features, other.features)
     }
 
     /// Lowers each version to that in `other`, if that is lower.

@@ -8,15 +8,12 @@ public import Foundation
 extension EntryPosition {
     /// Returns a UUID of version 4 that is the same for this entry on every member.
     ///
-    /// It depends only on the entry's index and `seed`, in every release. **It is predictable**, so never use it as a
-    /// secret, such as a session token.
-    /// - Parameter seed: Selects another UUID, for a command that needs several, or to keep clusters apart. It must be
-    ///   equal on all members.
+    /// Nobody can predict it without the cluster's `randomKey`, which is in its log and its backups. Equal calls for
+    /// one entry give equal values.
+    /// - Parameter seed: Selects another UUID, for a command that needs several. It must be equal on all members.
     public func uuid(seed: UInt64 = 0) -> UUID {
-        // One generator has only 64 bits of state.
-        var first = randomNumberGenerator(seed: seed)
-        var second = randomNumberGenerator(seed: ~seed)
-        let halves: (UInt64, UInt64) = (first.next().bigEndian, second.next().bigEndian)
+        let bits = uuidBits(seed: seed)
+        let halves: (UInt64, UInt64) = (bits.high.bigEndian, bits.low.bigEndian)
         var bytes = unsafeBitCast(halves, to: uuid_t.self)
         // The version and the variant of RFC 9562.
         bytes.6 = bytes.6 & 0x0F | 0x40

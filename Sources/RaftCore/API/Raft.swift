@@ -56,6 +56,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         bootstrapDelay = startup.options.bootstrapDelay ?? transport.longestReconnectPause * 2
         var arguments = EngineArguments(
             options: startup.options, hardState: opened.hardState, recovered: recovered, seed: environment.random())
+        arguments.secret = RandomKey(drawing: environment.random)
         arguments.versions = release.versions
         arguments.versions.machine = opened.usableVersion ?? release.versions.machine
         arguments.isStored = opened.store != nil

@@ -14,6 +14,8 @@ package struct EngineArguments {
     package var recovered: RecoveredLog
     /// The seed of the engine's random numbers.
     package var seed: UInt64
+    /// The secret of this process, from which it derives keys for random values while it leads (rule C23).
+    package var secret = RandomKey { 0 }
     /// The versions that this release knows.
     package var versions = Versions.first
     /// Whether the state machine keeps its state on disk (rule S11).
@@ -95,6 +97,8 @@ package struct RaftEngine: Hashable, Sendable {
 
     package internal(set) var times: Times
     package internal(set) var logClock = LogClock()
+    /// The secret from which this node derives keys for random values. It never leaves the process (rule C23).
+    let secret: RandomKey
     /// The effects of all steps since the caller last drained them.
     package internal(set) var effects = Effects()
     private let placement = FixedPlacement()
@@ -103,6 +107,7 @@ package struct RaftEngine: Hashable, Sendable {
         let hardState = arguments.hardState
         let recovered = arguments.recovered
         options = arguments.options
+        secret = arguments.secret
         knownPeers = KnownPeers(ownVersions: arguments.versions)
         hard = hardState
         log = EngineLog(recovered)

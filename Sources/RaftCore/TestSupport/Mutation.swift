@@ -98,6 +98,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case applyRepeated, loseSessions, expireByLocalClock, executeExpired, dropForwardedKey, loseKeys
     // The log's time, and timers.
     case stampOnlyOwn, countPause, countOutage, continueOtherTerm, timerTooEarly, timerWithoutBrake
+    // Random values.
+    case keepRandomKey, raiseWithoutKey, keyBeforeLevel, loseRandomKey
     // The storage in LMDB.
     case commitWithoutSync, commitWithoutMetaSync, splitCommit, splitBatch, recoverUnverified, serveUnverified
     case ignoreDirtyFlag, writeAfterFailedCommit, ignoreFailedCommit, openWithoutLock, ignoreFullDisk

@@ -94,11 +94,17 @@ final class ClusterCore: @unchecked Sendable {
             Member(id: $0.id, incarnation: Incarnation.unknown.next(random: random.next()))
         }
         let voters = members.prefix(options.nodes - options.learners).map(\.id)
+        // A run with an upgrade raises the feature level too.
         let membership = try Membership(
-            members: members.map { Membership.Record(member: $0, addresses: ["memory:\($0.id)"]) }, voters: voters)
+            members: members.map { Membership.Record(member: $0, addresses: ["memory:\($0.id)"]) }, voters: voters,
+            versions: options.upgradeTime == nil ? Versions(machine: 1) : .first)
+        var extensions = EntryExtensions()
+        if membership.versions.hasRandomKeys {
+            extensions.randomKey = RandomKey(using: &random)
+        }
         var builder = EntryBatchBuilder(firstIndex: 1)
         builder.append(
-            .configuration, term: 1,
+            .configuration, term: 1, extensions: extensions.encode(),
             payload: MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: membership)))
         let entry = builder.finish()
         for (node, member) in zip(nodes, members) {

@@ -70,6 +70,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         if let current { process.cluster.properties.checkSession(at: current, applies: false, process.node.id) }
         current = advance(to: index) ? index : nil
         process.cluster.properties.checkTime(of: entry, on: process.node.id)
+        process.cluster.properties.checkRandomKey(of: entry, on: process.node.id)
         let version = process.cluster.properties.machineVersion(at: index)
         if entry.version != version {
             fail(

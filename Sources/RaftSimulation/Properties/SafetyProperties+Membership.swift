@@ -51,7 +51,9 @@ extension SafetyProperties {
             }
             fail("C10", "version \(next.machineVersion) is activated, but node \(record.member.id) does not know it")
         }
-        world.coverage.add(.versionRaised)
+        if next.machineVersion > before.machineVersion {
+            world.coverage.add(.versionRaised)
+        }
     }
 
     /// The last committed configuration.

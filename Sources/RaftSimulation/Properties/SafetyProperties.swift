@@ -54,6 +54,7 @@ final class SafetyProperties {
     var heavyWrites = HeavyWriteOracle()
     var divergence = DivergenceOracle()
     var times = TimeOracle()
+    var randomKeys = RandomKeyOracle()
     private(set) var libraries = LibraryOracle()
     /// The outputs of session commands, by index.
     var outputs: [LogIndex: [UInt8]] = [:]

@@ -265,7 +265,7 @@ extension Diagnosis {
                     command: "raftctl verify"))
         }
         if status.role == .leader, let problem = Problem.version(status, in: view) {
-            found.append(status.availableVersion == nil ? delayingRestart(problem) : problem)
+            found.append(status.holdsUpgrade ? problem : delayingRestart(problem))
         }
         return found
     }
@@ -381,7 +381,7 @@ extension Diagnosis.Problem {
             command: wasRemoved ? deployment.disable ?? askAnother : "raftctl member add \(id)=ADDRESS")
     }
 
-    /// Returns what keeps the cluster from using a later version of the state machine; nil if nothing does.
+    /// Returns what keeps the cluster from using a later version or feature level; nil if nothing does.
     package static func version(_ status: RaftStatus, in view: ClusterView? = nil) -> Self? {
         let version = status.membership.machineVersion
         if let available = status.availableVersion {
@@ -389,6 +389,13 @@ extension Diagnosis.Problem {
                 kind: .version, severity: .notice, node: nil,
                 message: "the cluster holds version \(version) of the state machine, and all members know version "
                     + "\(available)",
+                advice: "use it when you no longer want to go back", command: "raftctl raise-version")
+        }
+        if let available = status.availableFeatures {
+            return Self(
+                kind: .version, severity: .notice, node: nil,
+                message: "the cluster holds feature level \(status.membership.versions.features) of the log, and all "
+                    + "members know level \(available)",
                 advice: "use it when you no longer want to go back", command: "raftctl raise-version")
         }
         guard let first = status.outdatedMembers.first else { return nil }

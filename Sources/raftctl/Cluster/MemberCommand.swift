@@ -65,7 +65,7 @@ struct MemberListCommand: AsyncParsableCommand {
         }
         guard !status.membership.isEmpty else { return table.text }
         let version = Diagnosis.Problem.version(status).map {
-            $0.message + (status.availableVersion == nil ? "" : ": run \($0.command) to use it")
+            $0.message + (status.holdsUpgrade ? ": run \($0.command) to use it" : "")
         }
         return table.text
             + "membership \(status.membershipID)\(status.isMembershipCommitted ? "" : ", not committed yet")\n"

@@ -15,10 +15,13 @@ struct SwitchTests {
         (.countPause, LogTimeTests.skipsPause),
         (.continueOtherTerm, LogTimeTests.ignoresOtherTerm),
         (.countOutage, LogTimeTests.skipsOutage),
+        (.keepRandomKey, RandomKeyTests.renewsInEachTerm),
+        (.raiseWithoutKey, RandomKeyTests.raisesWithKey),
+        (.keyBeforeLevel, RandomKeyTests.waitsForLevel),
         (.countOlderRequest, FollowerReadTests.rejectsOlderTerm),
     ]
 
-    @Test("A rule holds unbroken (K3, L3, L11, L13, P5, R9, W10)", arguments: rules.indices)
+    @Test("A rule holds unbroken (C23, K3, L3, L11, L13, P5, R9, W10)", arguments: rules.indices)
     func caught(at position: Int) throws { try check(Self.rules[position]) }
 
     /// L11: if a later write has finished, an earlier one may still be under way.

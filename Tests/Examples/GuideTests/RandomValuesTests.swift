@@ -12,15 +12,36 @@ struct RandomValuesTests {
         }
 
         private(set) var opened: [UUID: Date] = [:]
-        private var seed: UInt64 = 0
 
         mutating func apply(_ command: Open, at entry: EntryPosition) -> UUID {
-            let id = entry.uuid(seed: seed)
+            let id = entry.uuid()
             opened[id] = command.date
             return id
         }
+    }
 
-        mutating func beginNewCluster(timeSince1970: Duration) { seed = UInt64(timeSince1970 / .milliseconds(1)) }
+    struct Serials: StateMachine, Codable {
+        private var last = 0
+
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
+            last += 1
+            return last
+        }
+
+        mutating func beginNewCluster(timeSince1970: Duration) { last = Int(timeSince1970 / .microseconds(1)) }
+    }
+
+    @Test("A restored cluster does not repeat the numbers of lost entries (Q1)")
+    func restore() throws {
+        func begin(_ machine: inout some StateMachine) throws {
+            try machine.beginNewCluster(timeSince1970: .seconds(1))
+        }
+        var lost = Serials()
+        var restored = lost
+        try begin(&restored)
+        let entry = EntryPosition(index: 7)
+        let numbers = [lost.apply(0, at: entry), restored.apply(0, at: entry)]
+        #expect(numbers[0] < numbers[1])
     }
 
     @Test("A replica that applies the same entry has the same UUID and date (C4)")
@@ -34,21 +55,15 @@ struct RandomValuesTests {
         #expect(replica.opened == tickets.machine.opened)
     }
 
-    @Test("A restored cluster does not repeat the UUIDs of lost entries (Q1)")
-    func restore() throws {
-        func begin(_ machine: inout some StateMachine) throws {
-            try machine.beginNewCluster(timeSince1970: .seconds(1))
-        }
-        var lost = Tickets()
-        var restored = lost
-        try begin(&restored)
-        let command = Tickets.Open(date: .distantPast)
-        let entry = EntryPosition(index: 7)
-        let ids = [lost.apply(command, at: entry), restored.apply(command, at: entry)]
+    @Test("Another key, as after a restore, gives an entry another UUID of version 4 (C23, Q1)")
+    func otherKey() {
+        var random = SeededRandom(seed: 1)
+        let ids = (0..<2).map { _ in EntryPosition(index: 7, randomKey: RandomKey(using: &random)).uuid() }
         #expect(ids[0] != ids[1])
+        #expect(ids.map { $0.uuid.6 >> 4 } == [4, 4])
     }
 
-    @Test("The values of an entry never change, because logs are replayed (C4)")
+    @Test("The values of an entry without a key never change, because logs are replayed (C4)")
     func pinned() {
         let entry = EntryPosition(index: 7, time: .seconds(3), version: 2)
         var generator = entry.randomNumberGenerator()

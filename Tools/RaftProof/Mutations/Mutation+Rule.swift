@@ -25,7 +25,8 @@ extension Mutation {
         case .completionByIndex: "L9"
         case .acknowledgeBeforeDurable, .leaderCountsItselfEarly: "L10"
         case .completionsInOrder: "L11"
-        case .skipUnknownKind: "L13"
+        case .skipUnknownKind, .keyBeforeLevel: "L13"
+        case .keepRandomKey, .raiseWithoutKey, .loseRandomKey: "C23"
         case .commitEarlierTerm: "C1"
         case .commitUnverified, .commitBeforeCheck: "C2"
         case .countLearners: "C3"
@@ -230,7 +231,7 @@ extension Mutation {
         case .reachWithoutProof: SimulationNeeds([.claims], faults: [.partialPartition])
         case .reachDistantVoter: SimulationNeeds([.claims], faults: [.slowLink])
         case .ignoreMark, .leaveReturnedOut, .leaveOutdatedOut: SimulationNeeds([.dataLoss])
-        case .raiseVersionEarly, .proposeTooEarly: SimulationNeeds([.upgrade])
+        case .raiseVersionEarly, .proposeTooEarly, .raiseWithoutKey, .keyBeforeLevel: SimulationNeeds([.upgrade])
         case .keepPriority: SimulationNeeds([.priorities])
         case .ignoreOldHalf, .campaignAfterRemoval: SimulationNeeds([.membership], faults: [.changeMembership])
         case _ where ["M1", "M2", "M3", "M4", "M6"].contains(rule):

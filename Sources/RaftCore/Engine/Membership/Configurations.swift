@@ -136,7 +136,7 @@ extension RaftEngine {
     mutating func entry(of membership: Membership, in cluster: ClusterID) -> EntryBatch {
         var builder = EntryBatchBuilder(firstIndex: log.last.index.next, time: stamp())
         let payload = MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: membership))
-        builder.append(.configuration, term: term, payload: payload)
+        builder.append(.configuration, term: term, extensions: newRandomKey(for: membership), payload: payload)
         return builder.finish()
     }
 

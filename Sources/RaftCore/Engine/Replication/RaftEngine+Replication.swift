@@ -16,8 +16,20 @@ extension RaftEngine {
 
     mutating func appendNoOp() {
         var builder = EntryBatchBuilder(firstIndex: log.last.index.next, time: stamp())
-        builder.append(.noOp, term: term, payload: [])
+        builder.append(.noOp, term: term, extensions: newRandomKey(for: membership), payload: [])
         append(builder.finish())
+    }
+
+    /// Returns the extension with a new key for random values, for the next entry; empty if members may not know it.
+    ///
+    /// No-ops and configurations carry one. A term begins with the first, and a feature level with the second, so no
+    /// command comes before its key, and none is applied with a key that the old cluster had before a restore (rule
+    /// C23).
+    func newRandomKey(for membership: Membership) -> [UInt8] {
+        guard membership.versions.hasRandomKeys else { return [] }
+        var extensions = EntryExtensions()
+        extensions.randomKey = secret.derivedKey(term.rawValue, log.last.index.next.rawValue)
+        return extensions.encode()
     }
 
     // MARK: Proposals

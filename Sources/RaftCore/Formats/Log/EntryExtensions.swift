@@ -9,6 +9,7 @@ import RaftMembership
 /// | `82` | 8 | the log's time in nanoseconds |
 /// | `83` | 40 | forwarded call: member (8, 8), start (8), serial (8), lowest serial without result (8) |
 /// | `84` | 18 to 272 | idempotency key: timeout in nanoseconds (8), capacity in bytes (8), length (1), key |
+/// | `85` | 32 | the key for random values, from feature level 2 on |
 ///
 /// An extension whose tag has the highest bit set changes the effect of the entry. A node that does not know it must
 /// not apply the entry, and stops as for an unknown kind (rule L13). Other unknown extensions are ignored.
@@ -20,6 +21,8 @@ package struct EntryExtensions: Hashable, Sendable {
     package var forwarded: ForwardedCall?
     /// The idempotency key of a command that is not in a client session (rule W12).
     package var keyed: KeyedCall?
+    /// The key for the random values of this entry, and of those after it that have none (rule C23).
+    package var randomKey: RandomKey?
 
     package init(
         call: SessionCall? = nil, leaderTime: UInt64? = nil, forwarded: ForwardedCall? = nil, keyed: KeyedCall? = nil
@@ -36,6 +39,7 @@ package struct EntryExtensions: Hashable, Sendable {
     private static let timeTag: UInt8 = 0x82
     private static let forwardedTag: UInt8 = 0x83
     private static let keyTag: UInt8 = 0x84
+    private static let randomKeyTag: UInt8 = 0x85
     private static let mandatory: UInt8 = 0x80
 
     /// Writes the extension with the time to the start of `bytes`, without an allocation.
@@ -84,6 +88,11 @@ package struct EntryExtensions: Hashable, Sendable {
             writer.write(UInt16(keyed.byteCount))
             keyed.encode(to: &writer)
         }
+        if let randomKey {
+            writer.write(Self.randomKeyTag)
+            writer.write(UInt16(RandomKey.byteCount))
+            randomKey.encode(to: &writer)
+        }
         return writer.bytes
     }
 
@@ -114,6 +123,8 @@ package struct EntryExtensions: Hashable, Sendable {
                 case (Self.keyTag, _) where keyed == nil:
                     keyed = try KeyedCall(from: &reader)
                     guard keyed?.byteCount == length else { throw WireError.outOfBounds(reader.offset) }
+                case (Self.randomKeyTag, RandomKey.byteCount) where randomKey == nil:
+                    randomKey = try RandomKey(from: &reader)
                 default:
                     guard tag & Self.mandatory == 0 else { throw WireError.unknownKind(tag) }
                     _ = try reader.readRaw(length)

@@ -36,7 +36,9 @@ package struct SessionTable: Sendable {
     var library: LibraryUse? { didSet { haveExtrasChanged = true } }
     /// The number of entries that this state has skipped. It travels with the library (rule C22).
     var skippedEntries: UInt64 = 0 { didSet { haveExtrasChanged = true } }
-    private var hasExtras: Bool { library != nil || skippedEntries > 0 }
+    /// The key for random values; nil below feature level 2. It travels with the library too (rule C23).
+    var randomKey: RandomKey? { didSet { haveExtrasChanged = true } }
+    private var hasExtras: Bool { library != nil || skippedEntries > 0 || randomKey != nil }
     private var haveExtrasChanged = false
 
     package init() {}
@@ -183,19 +185,25 @@ package struct SessionTable: Sendable {
 
 // The record of client sessions, in a snapshot:
 //
-// - version (4, 1); limits: timeout (8), sessions (4), results (4), bytes of results (4); the leaders' time (8)
+// - `format` (4); limits: timeout (8), sessions (4), results (4), bytes of results (4); the leaders' time (8)
 // - number of sessions (4), then each session, the least recently used first: index (8), number (8), last use (8),
 //   and its `ResultWindow`
 // - the sessions of members, as `MemberSessions` writes them
 // - the `IdempotencyKeys`
-// - the extras: the `LibraryUse`, if there is one, and the number of skipped entries (8), unless it is zero
+// - the extras: in format 2 the `RandomKey` (32), then the `LibraryUse`, if there is one, and the number of skipped
+//   entries (8), unless it is zero
 //
-// The record is empty until the first session of a client or a member begins.
+// The record of an initial table is empty.
 extension SessionTable {
+    /// The formats that this release reads.
+    private static let formats: ClosedRange<UInt32> = 1...2
+    /// The format of the records. Release 0.1.0 reads only the first, which serves until the cluster has a key.
+    var format: UInt32 { randomKey == nil ? 1 : 2 }
+
     package func encode() -> [UInt8] {
         if isInitial { return [] }
         var writer = ByteWriter(capacity: 64 + 64 * count)
-        writer.write(UInt32(1))
+        writer.write(format)
         limits.encode(to: &writer)
         writer.write(time)
         writer.write(UInt32(clamping: count))
@@ -229,10 +237,7 @@ extension SessionTable {
 
     private mutating func decode(_ bytes: UnsafeRawBufferPointer) throws {
         var reader = ByteReader(bytes)
-        let version: UInt32 = try reader.read()
-        guard version == 1 else {
-            throw StorageError.laterFormat(of: "the record of client sessions", version: Int(version), known: 1)
-        }
+        let format = try Self.readFormat(of: "the record of client sessions", from: &reader)
         limits = try SessionLimits(from: &reader)
         time = try reader.readBounded()
         for _ in 0..<(try reader.read(UInt32.self)) {
@@ -249,17 +254,31 @@ extension SessionTable {
         }
         members = try MemberSessions(from: &reader)
         keys = try IdempotencyKeys(from: &reader)
-        try decodeExtras(from: &reader)
+        try decodeExtras(in: format, from: &reader)
         try reader.finish()
     }
 
+    /// Reads the number of a format.
+    /// - Throws: `StorageError` code `tooNew` for a later one.
+    static func readFormat(of subject: String, from reader: inout ByteReader) throws -> UInt32 {
+        let format: UInt32 = try reader.read()
+        guard formats.contains(format) else {
+            throw StorageError.laterFormat(of: subject, version: Int(format), known: Int(formats.upperBound))
+        }
+        return format
+    }
+
     private func encodeExtras(to writer: inout ByteWriter) {
+        randomKey?.encode(to: &writer)
         library?.encode(to: &writer)
         guard skippedEntries > 0 else { return }
         writer.write(skippedEntries)
     }
 
-    private mutating func decodeExtras(from reader: inout ByteReader) throws {
+    private mutating func decodeExtras(in format: UInt32, from reader: inout ByteReader) throws {
+        if format > 1 {
+            randomKey = try RandomKey(from: &reader)
+        }
         // A library takes at least 12 bytes.
         if reader.remaining > 8 {
             library = try LibraryUse(from: &reader)
@@ -332,7 +351,7 @@ extension SessionTable {
         return StateRecord(key: Self.extrasKey, value: writer.bytes)
     }
 
-    init(head: inout ByteReader, records: [StateRecord]) throws {
+    init(head: inout ByteReader, records: [StateRecord], format: UInt32) throws {
         self.init()
         limits = try SessionLimits(from: &head)
         time = try head.readBounded()
@@ -345,7 +364,7 @@ extension SessionTable {
                 if record.key < Self.extrasKey {
                     try members.decodeSession(from: &reader)
                 } else if record.key == Self.extrasKey {
-                    try decodeExtras(from: &reader)
+                    try decodeExtras(in: format, from: &reader)
                 } else if case let rank = try reader.readBounded(), rank > 0 {
                     let session = Session(
                         nonce: try reader.read(), lastUsed: try reader.readBounded(),
@@ -364,6 +383,8 @@ extension SessionTable {
             lastRank = session.rank - 1
             link(index)
         }
+        // A state that has lost the record with its key must not continue with predictable values.
+        guard format == self.format else { throw WireError.outOfBounds(0) }
         keys = try IdempotencyKeys(attempts)
         recordChanges()
     }

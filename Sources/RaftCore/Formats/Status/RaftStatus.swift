@@ -71,12 +71,14 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     package var namesakes: [Namesake] = []
     /// The wait of a node that was restored from a backup; nil on all other nodes, and once it serves (rule M12).
     package var pendingRestore: PendingRestore?
-    /// Members that prevent the cluster from using a later version of the state machine: their release does not support
-    /// it, or they are not connected (rule C10). `membership` has the version in use.
+    /// Members that prevent the cluster from using a later version of the state machine or feature level: their release
+    /// does not support it, or they are not connected (rules C10, L13). `membership` has the version in use.
     public var outdatedMembers: [NodeID] = []
     /// A later version of the state machine that all members support, and that `RaftOptions.holdsVersion` holds back.
     /// Nil if there is none, or if this node does not lead.
     public var availableVersion: Int?
+    /// A later feature level of the log that is held back in the same way (rule L13).
+    package var availableFeatures: Int?
     /// The ``UpgradeAwareStateMachine/library`` of this node, such as `SQLite 3.40.1`.
     public var library: String?
     /// The library with which the cluster applies entries, as far as this node has applied them (rule C17).
@@ -128,6 +130,9 @@ public struct RaftStatus: Hashable, Codable, Sendable {
 }
 
 extension RaftStatus {
+    /// Whether only `RaftOptions.holdsVersion` keeps this leader from completing an upgrade.
+    package var holdsUpgrade: Bool { availableVersion != nil || availableFeatures != nil }
+
     package init(member: Member, clusterName: String, role: RaftRole, term: Term) {
         self.init(member: member, clusterName: clusterName, cluster: nil, role: role, term: term, leader: nil)
         standing = Standing(of: member.id)

@@ -256,6 +256,11 @@ public struct EntryPosition: Hashable, Sendable {
     /// The version of the state machine that the cluster uses for this entry. It decides what a command does (rule
     /// C10).
     public let version: Int
+    /// The secret from which the entry's random values follow (rule C23). Each leader renews it.
+    ///
+    /// It is nil in a `TestCluster`, and for entries from before a cluster's upgrade from release 0.1.0 was complete.
+    /// Their values follow from ``index`` alone, and so are predictable.
+    public let randomKey: RandomKey?
     private let nanoseconds: UInt64
 
     /// The log's time when the leader appended the entry (rule K3).
@@ -264,27 +269,17 @@ public struct EntryPosition: Hashable, Sendable {
     /// the cluster accepts no commands.
     public var time: Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
 
-    /// Returns a random number generator that gives the same numbers for this entry on every member.
-    ///
-    /// The numbers depend only on ``index`` and `seed`, in every release. **They are predictable**, so never use them
-    /// for secrets. Each call starts the same sequence again. The module `RaftService` adds `uuid(seed:)`.
-    /// - Parameter seed: Selects another sequence, such as one for each cluster. It must be equal on all members.
-    public func randomNumberGenerator(seed: UInt64 = 0) -> some RandomNumberGenerator & Sendable {
-        // Mixing both keeps the sequences of neighbouring seeds and indexes apart.
-        var ofSeed = RandomNumbers(seed: seed)
-        var ofEntry = RandomNumbers(seed: ofSeed.next() ^ index.rawValue)
-        return RandomNumbers(seed: ofEntry.next())
-    }
-
     /// Creates a position for tests of a state machine.
-    public init(index: LogIndex, time: Duration = .zero, version: Int = 1) {
-        self.init(index: index, nanoseconds: UInt64(clamping: time.attoseconds / 1_000_000_000), version: version)
+    public init(index: LogIndex, time: Duration = .zero, version: Int = 1, randomKey: RandomKey? = nil) {
+        let nanoseconds = UInt64(clamping: time.attoseconds / 1_000_000_000)
+        self.init(index: index, nanoseconds: nanoseconds, version: version, randomKey: randomKey)
     }
 
-    init(index: LogIndex, nanoseconds: UInt64, version: Int) {
+    init(index: LogIndex, nanoseconds: UInt64, version: Int, randomKey: RandomKey?) {
         self.index = index
         self.nanoseconds = nanoseconds
         self.version = version
+        self.randomKey = randomKey
     }
 }
 

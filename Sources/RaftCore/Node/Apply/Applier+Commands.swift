@@ -83,7 +83,9 @@ extension Applier {
 
     @inline(__always)
     private func entryPosition(at index: LogIndex) -> EntryPosition {
-        EntryPosition(index: index, nanoseconds: state.sessions.time, version: state.version)
+        EntryPosition(
+            index: index, nanoseconds: state.replicated.sessions.time, version: state.version,
+            randomKey: state.replicated.sessions.randomKey)
     }
 
     /// Removes and returns the proposal that waits for the entry at `position`; nil if there is none. If another entry

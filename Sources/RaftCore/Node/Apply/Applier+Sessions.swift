@@ -11,7 +11,7 @@ enum CommandInSession {
 
 // Client sessions (D§6.3, rule W4). Like the state machine, they are replicated state that only log entries change.
 extension Applier {
-    /// Applies an entry that may have extensions: the log's time or a session call.
+    /// Applies an entry that may have extensions: the log's time, a key for random values, or a session call.
     func applyExtended(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
         guard batch.hasExtensions(at: position), let extensions = batch.extensions(at: position) else {
             return try applyEntry(position, of: batch, &waiters)
@@ -19,6 +19,9 @@ extension Applier {
         let index = batch.firstIndex + position
         var expired = extensions.leaderTime.map { state.sessions.advance(to: $0) } ?? 0
         defer { sessionsChanged(expired, at: index) }
+        if let key = extensions.randomKey {
+            state.sessions.randomKey = key
+        }
         let kind = batch.kind(at: position)
         let isInSession = extensions.call != nil || extensions.forwarded != nil || extensions.keyed != nil
         guard kind == .session || kind == .command && isInSession else {

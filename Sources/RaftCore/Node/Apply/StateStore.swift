@@ -23,8 +23,8 @@ package struct FrameworkState: Sendable {
 
 /// An open ``StoredStateMachine``, with the framework's records of its last commit (rule C5).
 ///
-/// The record with key 0 has the format (4 bytes, 1), term and index of the last entry (8, 8), the cluster (16), the
-/// version in use (4), and the head of the `SessionTable`. All other records belong to that table.
+/// The record with key 0 has the format (4 bytes, 1 or 2), term and index of the last entry (8, 8), the cluster (16),
+/// the version in use (4), and the head of the `SessionTable`. All other records belong to that table.
 ///
 /// `@unchecked Sendable`: one queue at a time uses it. Only `close` may come during `install`, and a lock orders them.
 package final class StateStore: @unchecked Sendable {
@@ -202,7 +202,7 @@ package final class StateStore: @unchecked Sendable {
 
     private static func head(of state: FrameworkState) -> StateRecord {
         var writer = ByteWriter(capacity: 80)
-        writer.write(UInt32(1))
+        writer.write(state.sessions.format)
         writer.write(state.last.term.rawValue)
         writer.write(state.last.index.rawValue)
         writer.write(state.cluster?.high ?? 0)
@@ -219,15 +219,12 @@ package final class StateStore: @unchecked Sendable {
         do {
             try (records.first { $0.key == 0 }?.value ?? []).withUnsafeBytes { raw in
                 var reader = ByteReader(raw)
-                let format: UInt32 = try reader.read()
-                guard format == 1 else {
-                    throw StorageError.laterFormat(of: "the state machine's database", version: Int(format), known: 1)
-                }
+                let format = try SessionTable.readFormat(of: "the state machine's database", from: &reader)
                 state.last = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
                 let cluster = ClusterID(high: try reader.read(), low: try reader.read())
                 state.cluster = cluster == ClusterID(high: 0, low: 0) ? nil : cluster
                 state.version = Int(try reader.read(UInt32.self))
-                state.sessions = try SessionTable(head: &reader, records: others)
+                state.sessions = try SessionTable(head: &reader, records: others, format: format)
                 try reader.finish()
             }
         } catch let error as WireError {

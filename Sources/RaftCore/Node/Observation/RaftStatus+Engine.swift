@@ -60,6 +60,7 @@ extension RaftStatus {
             pendingRestore: engine.isRestorePending
                 ? PendingRestore(missing: engine.formation?.missing, files: host.files) : nil,
             outdatedMembers: engine.outdatedMembers, availableVersion: engine.availableVersion,
+            availableFeatures: engine.availableFeatures,
             pendingProposals: load.proposals, uncommittedBytes: engine.uncommitted.bytes,
             openSessions: load.sessions, lease: Self.lease(of: engine, at: now),
             queues: RaftStatus.Queues(

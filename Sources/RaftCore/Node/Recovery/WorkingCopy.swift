@@ -48,6 +48,8 @@ package final class WorkingCopy {
         beginNewCluster = { wallClock in
             if applier.state.sessions.library != nil { applier.state.sessions.library = nil }
             applier.state.sessions.skippedEntries = 0
+            // The first leader brings a key of its own, before any command (rule C23).
+            applier.state.sessions.randomKey = nil
             try applier.machine.beginNewCluster(timeSince1970: wallClock)
             try store?.commit(&applier.state.replicated)
         }

@@ -106,7 +106,7 @@ struct IdempotencyKeyTests {
             table.encodeHead(to: &head)
             let loaded = try head.bytes.withUnsafeBytes { bytes in
                 var reader = ByteReader(bytes)
-                return try SessionTable(head: &reader, records: stored.map(StateRecord.init))
+                return try SessionTable(head: &reader, records: stored.map(StateRecord.init), format: 1)
             }
             #expect(loaded.encode() == table.encode() && loaded.keys.memory == table.keys.memory)
             #expect(try SessionTable(record: table.encode()).allRecords == table.allRecords)

@@ -231,7 +231,7 @@ struct SessionTableTests {
             }
         }
         var later = bytes
-        later[0] = 2
+        later[0] = 3
         let error = #expect(throws: StorageError.self) { try SessionTable(record: later) }
         #expect(error?.code == .tooNew)
     }

@@ -106,10 +106,15 @@ extension RaftEngine {
         membership.members.map(\.member.id).filter { (versions(of: $0)?.machine ?? 0) < version }
     }
 
-    /// The members that keep the cluster from using the highest version of the state machine that a member knows.
+    /// The members that keep the cluster from using the highest versions that a member knows.
     package var outdatedMembers: [NodeID] {
-        let highest = membership.members.compactMap { versions(of: $0.member.id)?.machine }.max() ?? 0
-        return highest > membership.machineVersion ? members(without: highest) : []
+        let ids = membership.members.map(\.member.id)
+        var highest = membership.versions
+        for known in ids.compactMap(versions(of:)) {
+            highest.raise(to: known)
+        }
+        guard highest != membership.versions else { return [] }
+        return ids.filter { versions(of: $0)?.includes(highest) != true }
     }
 
     /// Returns whether this node has found a member in its current run at the member's own address.
@@ -182,6 +187,13 @@ extension RaftEngine {
         return version > membership.machineVersion ? version : nil
     }
 
+    /// The later feature level that this leader could put in use; nil if there is none.
+    package var availableFeatures: Int? {
+        guard role == .leader, options.holdsVersion else { return nil }
+        let level = commonVersions.features
+        return level > membership.versions.features ? level : nil
+    }
+
     /// Whether a removed member must still learn of its removal. It can have an old release, and still applies entries.
     private var hasDepartures: Bool { progress.count != membership.members.count }
 
@@ -192,8 +204,7 @@ extension RaftEngine {
             common.lower(to: isResponsive(slot) ? versions(of: record.member.id) ?? .first : .first)
         }
         var next = membership.versions
-        next.machine = max(common.machine, next.machine)
-        next.features = max(common.features, next.features)
+        next.raise(to: common)
         return next
     }
 }
