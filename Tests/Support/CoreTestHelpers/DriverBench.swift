@@ -27,11 +27,12 @@ final class DriverBench {
         options: RaftOptions = RaftOptions(), marks: MarkHistory? = nil,
         tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil, keepsSnapshots: Bool = false,
         crashes: CrashCounter = CrashCounter(), id: UInt64 = 1, log: EntryBatch? = nil,
-        peers: MemoryPeerFile? = nil
+        peers: MemoryPeerFile? = nil, cluster: ClusterID? = TestEngine.cluster
     ) throws {
         let machine = machine ?? ListMachine(isInline: isInline)
         self.storage = CountingStorage(commitsInstantly: commitsInstantly, keepsSnapshots: keepsSnapshots)
-        let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(id), startCounter: 1, term: 1)
+        let hard = HardState(
+            cluster: cluster, member: TestEngine.member(id), startCounter: 1, term: cluster == nil ? 0 : 1)
         let storage: any LogStorage
         if let marks {
             storage = try marks.open(commitsInstantly: commitsInstantly)

@@ -77,7 +77,10 @@ package final class NodeHost: @unchecked Sendable {
     /// Records a message of a peer, and returns whether the engine may get it.
     func admits(_ envelope: Envelope, _ engine: inout RaftEngine, at now: Instant) -> Bool {
         let sender = envelope.from.id
-        directory.heard(from: sender, at: now, isMember: engine.membership.slot(of: sender) != nil)
+        // Founders count as members, or they would seem to have been silent since the start once the cluster is formed.
+        directory.heard(
+            from: sender, at: now,
+            isMember: engine.membership.slot(of: sender) != nil || engine.formation?.names(sender) == true)
         switch envelope.message {
         // A node that only claims to be the member would use up the serials of the real one (rule N6).
         case .forwardedCommands: return engine.hasReached(sender)

@@ -280,6 +280,8 @@ extension RaftEngine {
         effects.append(.trace(.configurationAdopted(effective.id, membership)))
         effects.append(.membershipChanged)
         completeFormation(with: .formed(cluster))
+        // No election could have succeeded so far, so callers must wait for the first one (rule W9).
+        election.timeouts = 0
         times.election = now
     }
 
