@@ -35,6 +35,9 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     private let database: ReplicatedDatabase<GRDBConnection>
     /// The version of the last entry; nil before the first one, and after a rollback or an install.
     private var versionInUse: Int?
+    /// The key for random values of the entry at which each version began. A migration may run some entries later,
+    /// when the key has been renewed on one member and not on another.
+    private var migrationKeys: [Int: RandomKey?] = [:]
     /// The version of the last migration; nil if it must be read from the database.
     private var migratedVersion: Int?
     /// Whether a migration has run without foreign keys since the last commit.
@@ -77,10 +80,14 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
 
     // MARK: Commands
 
-    public func advance(to entry: EntryPosition) { versionInUse = entry.version }
+    public func advance(to entry: EntryPosition) {
+        guard entry.version != versionInUse else { return }
+        versionInUse = entry.version
+        migrationKeys.updateValue(entry.randomKey, forKey: entry.version)
+    }
 
     public func apply(_ command: Command, at entry: EntryPosition) throws -> Output {
-        versionInUse = entry.version
+        advance(to: entry)
         return try tracer.withSpan("sql.command", fields: [.sqlite, .index(entry.index.rawValue)]) {
             try run(command, at: entry)
         }
@@ -90,7 +97,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
         try migrate(to: entry.version)
         do {
             return try database.runCommand(
-                at: entry.index, wallClock: Machine.date(of: command)?.sinceEpoch,
+                at: entry.index, randomKey: entry.randomKey, wallClock: Machine.date(of: command)?.sinceEpoch,
                 checksForeignKeys: Machine.checksForeignKeys(in: command)
             ) { try $0.use { try apply(command, in: $0, at: entry) } }
         } catch {
@@ -112,7 +119,9 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     public func beginNewCluster(timeSince1970 wallClock: Duration) throws {
         try migrate(to: versionInUse ?? 1)
         let date = Date(timeIntervalSince1970: wallClock / .seconds(1))
-        try database.runCommand(at: .zero, wallClock: wallClock) {
+        // Only this host runs it, so any key serves.
+        var generator = SystemRandomNumberGenerator()
+        try database.runCommand(at: .zero, randomKey: RandomKey(using: &generator), wallClock: wallClock) {
             try $0.use { try machine.beginNewCluster(in: $0, at: date) }
         }
     }
@@ -157,9 +166,11 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     private func migrate(to version: Int) throws {
         while case let next = try presentVersion() + 1, next <= version {
             let checksForeignKeys = Machine.checksForeignKeys(inMigrationTo: next)
+            // An entry may raise the version by several steps.
+            let key = migrationKeys.filter { $0.key >= next }.min { $0.key < $1.key }?.value
             let start = ContinuousClock.now
             do {
-                try database.runSetup(step: next, checksForeignKeys: checksForeignKeys) { connection in
+                try database.runSetup(step: next, randomKey: key, checksForeignKeys: checksForeignKeys) { connection in
                     try connection.use { db in
                         if checksForeignKeys {
                             try MigrationKeyCheck.run(in: db) { try Machine.migrate(db, to: next) }
@@ -223,7 +234,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
         let version = try original.presentVersion()
         guard version > 0 else { return }
         let statements = try original.database.inspect { try $0.use { try $0.statementsOfSchema() } }
-        try database.runSetup(step: 0) { connection in
+        try database.runSetup(step: 0, randomKey: nil) { connection in
             try connection.use { db in
                 for statement in statements { try db.execute(sql: statement) }
                 try db.setMigratedVersion(version)

@@ -116,17 +116,20 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     // MARK: Commands
 
+    public func advance(to entry: EntryPosition) { draft.observe(entry) }
+
     /// Applies a command, and returns a result for each statement.
     ///
     /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then. It is `CommandRefused.heavy` for a
     ///   command that exceeds its budget, which the node then enlarges or passes to ``prepare(heavy:availableBytes:)``.
     public func apply(_ command: SQLBatch, at entry: EntryPosition) throws -> [SQLResult] {
+        draft.observe(entry)
         draft.suspend()
         do {
             let count = try commandCount ?? database.inspect { try RecordTable.commandCount(in: $0.raw) }
             let results = try tracer.withSpan(
                 "sql.command", fields: command.statements.spanFields + [.index(entry.index.rawValue)]
-            ) { try run(command, at: entry.index, after: count) }
+            ) { try run(command, at: entry, after: count) }
             commandCount = count &+ 1
             hasUncommittedCommands = true
             return results
@@ -135,27 +138,33 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         }
     }
 
-    private func run(_ command: SQLBatch, at index: LogIndex, after count: Int64) throws -> [SQLResult] {
-        func run(seed: LogIndex, budget: CommandBudget?) throws -> [SQLResult] {
-            try database.runCommand(at: seed, wallClock: .milliseconds(command.time)) {
+    private func run(_ command: SQLBatch, at entry: EntryPosition, after count: Int64) throws -> [SQLResult] {
+        func run(seed: LogIndex, key: RandomKey?, budget: CommandBudget?) throws -> [SQLResult] {
+            try database.runCommand(at: seed, randomKey: key, wallClock: .milliseconds(command.time)) {
                 try $0.execute(command.statements, from: command.connection, budget: budget)
             }
         }
         /// Equal states give equal results, so this check alone makes drafts safe. The write lock only gives progress.
-        func require(_ base: Int64) throws {
+        func require(_ base: Int64, key: RandomKey?) throws {
             guard base == count else { throw CommandRefused(SQLError.conflict) }
+            // A draft from just before the feature level was raised has predictable values (rule C23).
+            guard key != nil || entry.randomKey == nil else { throw CommandRefused(SQLError.conflict) }
         }
-        guard let outcome = command.draft else { return try run(seed: index, budget: options.limits.budget) }
+        guard let outcome = command.draft else {
+            return try run(seed: entry.index, key: entry.randomKey, budget: options.limits.budget)
+        }
         hasDraftedCommand = hasDraftedCommand || outcome != .enlarged
         switch outcome {
-        case .enlarged: return try run(seed: index, budget: options.limits.budget.enlarged)
+        case .enlarged: return try run(seed: entry.index, key: entry.randomKey, budget: options.limits.budget.enlarged)
         case .rejected(let error): throw CommandRefused(error)
-        case .fits(let base, let seed):
-            try require(base)
-            return try run(seed: LogIndex(seed), budget: nil)
+        case .fits(let base, let seed, let key):
+            try require(base, key: key)
+            return try run(seed: LogIndex(seed), key: key, budget: nil)
         case .transaction(let transaction):
-            try require(transaction.base)
-            try database.runCommand(at: index, wallClock: nil) { try $0.execute(command.statements, of: transaction) }
+            try require(transaction.base, key: transaction.key)
+            try database.runCommand(at: entry.index, randomKey: entry.randomKey, wallClock: nil) {
+                try $0.execute(command.statements, of: transaction)
+            }
             return []
         }
     }
@@ -177,9 +186,9 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     public func prepare(heavy command: SQLBatch, availableBytes: Int) throws -> (command: SQLBatch, writtenBytes: Int) {
         var prepared = command
         do {
-            let seed = UInt64.random(in: 0 ... .max)
-            let (base, bytes) = try draft.measure(command, seed: seed, availableBytes: availableBytes)
-            prepared.draft = .fits(base: base, seed: seed)
+            let randomness = Randomness(seed: .random(in: 0 ... .max), key: draft.makeKey())
+            let (base, bytes) = try draft.measure(command, with: randomness, availableBytes: availableBytes)
+            prepared.draft = .fits(base: base, seed: randomness.seed, key: randomness.key)
             return (prepared, bytes)
         } catch let error as SQLError where error != Draft.cancelled {
             prepared.draft = .rejected(error)

@@ -156,13 +156,14 @@ final class BatchWriter {
     ///   - isSetup: Whether the caller runs `body` again if a later command rolls the transaction back.
     ///   - checksForeignKeys: If false, they are off. A command, but not a setup, must leave no new violation.
     func run<Value>(
-        seed: UInt64, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool, _ body: () throws -> Value
+        _ randomness: Randomness, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool,
+        _ body: () throws -> Value
     ) throws -> Value {
         if schema?.hasRTree != false { try SchemaFacts.reconnectVirtualTables(on: connection) }
         let schemaBefore = schema
         try connection.run("SAVEPOINT raft_command")
         try RecordTable.resetCounters(of: connection)
-        let inputs = CommandInputs(seed: seed, wallClock: wallClock, on: connection.handle)
+        let inputs = CommandInputs(randomness, wallClock: wallClock, on: connection.handle)
         var pause: ForeignKeyPause?
         let outcome = Result {
             if !checksForeignKeys { pause = try ForeignKeyPause(on: connection, willCheck: !isSetup) }

@@ -1,5 +1,6 @@
 #if SQLite
 import GRDBSQLite
+import RaftCore
 
 #if canImport(Glibc)
 import Glibc
@@ -24,14 +25,16 @@ final class CommandInputs: @unchecked Sendable {
     private var totalAtChanges: Int64
     private let wallClock: Duration?
     private let earlierChanges: Int64
-    private var generator: UInt64
+    private let randomness: Randomness
+    /// Nil until the first draw, so that other commands do not pay for it.
+    private var generator: (any RandomNumberGenerator)?
 
-    init(seed: UInt64, wallClock: Duration?, changes: Int64 = 0, on connection: OpaquePointer) {
+    init(_ randomness: Randomness, wallClock: Duration?, changes: Int64 = 0, on connection: OpaquePointer) {
+        self.randomness = randomness
         self.wallClock = wallClock
         self.changes = changes
         earlierChanges = sqlite3_total_changes64(connection)
         totalAtChanges = earlierChanges
-        generator = Self.mix(seed)
     }
 
     // MARK: Time
@@ -104,16 +107,11 @@ final class CommandInputs: @unchecked Sendable {
         sqlite3_result_blob64(call, bytes, UInt64(count)) { sqlite3_free($0) }
     }
 
-    /// Returns the next number of SplitMix64. Logs depend on these numbers, so they must never change.
     private func next() -> UInt64 {
-        generator &+= 0x9e37_79b9_7f4a_7c15
-        return Self.mix(generator)
-    }
-
-    private static func mix(_ number: UInt64) -> UInt64 {
-        var bits = (number ^ number >> 30) &* 0xbf58_476d_1ce4_e5b9
-        bits = (bits ^ bits >> 27) &* 0x94d0_49bb_1331_11eb
-        return bits ^ bits >> 31
+        if generator == nil {
+            generator = randomness.makeGenerator()
+        }
+        return generator?.next() ?? 0
     }
 }
 

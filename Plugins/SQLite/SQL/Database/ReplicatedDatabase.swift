@@ -166,7 +166,8 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// Runs a command in the transaction of the batch, as if it had one of its own. If it throws, it changes
     /// nothing.
     /// - Parameters:
-    ///   - index: The command's entry, which seeds `random()` and `randomblob()`.
+    ///   - index: The command's entry, which selects the sequence of `random()` and `randomblob()`.
+    ///   - randomKey: The key of that entry. Without one, these numbers are predictable.
     ///   - wallClock: The time since 1970 that `'now'` means. If it is nil, a command that needs it is refused.
     ///   - checksForeignKeys: If false, foreign keys are off while `body` runs, and the command is refused if it
     ///     leaves a new violation. All tables with foreign keys are read twice for that.
@@ -174,31 +175,34 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// - Throws: an error that `apply` must pass on: `CommandRefused` for an error of SQLite that every node gets,
     ///   `StorageError` for others, `TransactionLost`, or the error of `body`.
     public func runCommand<Value>(
-        at index: LogIndex, wallClock: Duration?, checksForeignKeys: Bool = true,
+        at index: LogIndex, randomKey: RandomKey?, wallClock: Duration?, checksForeignKeys: Bool = true,
         _ body: (Connection) throws -> Value
     ) throws -> Value {
-        try run(
-            seed: index.rawValue, wallClock: wallClock, isSetup: false, checksForeignKeys: checksForeignKeys, body)
+        let randomness = Randomness(seed: index.rawValue, key: randomKey)
+        return try run(randomness, wallClock: wallClock, isSetup: false, checksForeignKeys: checksForeignKeys, body)
     }
 
     /// Runs a change that is not a command, such as a migration, like a command. It may leave violations of foreign
     /// keys if these are off.
     ///
     /// A later command that throws may undo it, so check after each error whether it must run again.
-    public func runSetup(step: Int, checksForeignKeys: Bool = true, _ body: (Connection) throws -> Void) throws {
-        let seed = ~UInt64(truncatingIfNeeded: step)
-        try run(seed: seed, wallClock: nil, isSetup: true, checksForeignKeys: checksForeignKeys, body)
+    /// `randomKey` must be that of the same entry on every member, wherever its batches end.
+    public func runSetup(
+        step: Int, randomKey: RandomKey?, checksForeignKeys: Bool = true, _ body: (Connection) throws -> Void
+    ) throws {
+        let randomness = Randomness(seed: ~UInt64(truncatingIfNeeded: step), key: randomKey)
+        try run(randomness, wallClock: nil, isSetup: true, checksForeignKeys: checksForeignKeys, body)
     }
 
     private func run<Value>(
-        seed: UInt64, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool,
+        _ randomness: Randomness, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool,
         _ body: (Connection) throws -> Value
     ) throws -> Value {
         try use { writing in
             try beginIfNeeded(writing)
             do {
                 return try writing.writer.run(
-                    seed: seed, wallClock: wallClock, isSetup: isSetup, checksForeignKeys: checksForeignKeys
+                    randomness, wallClock: wallClock, isSetup: isSetup, checksForeignKeys: checksForeignKeys
                 ) { try body(writing.connection) }
             } catch {
                 if writing.connection.isSchemaCacheVolatile || !(error is CommandRefused || error is TransactionLost) {

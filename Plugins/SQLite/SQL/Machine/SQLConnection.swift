@@ -948,7 +948,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             var totals = try beginTransaction(foreignKeys: transaction.foreignKeys)
             var digest = ResultDigest()
             for (statement, inputs) in zip(statements, transaction.inputs) {
-                digest.add(try write(statement, with: inputs, &totals))
+                digest.add(try write(statement, with: inputs, key: transaction.key, &totals))
             }
             guard digest == transaction.digest else {
                 throw SQLError(.conflict, "database is locked: the writes gave other results than before; retry them")
@@ -964,11 +964,11 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     }
 
     /// Runs one write of a transaction, in a draft or in `apply`. If this throws, the caller undoes its changes.
-    func write(_ statement: SQLStatement, with inputs: SQLTransaction.Inputs, _ totals: inout Totals) throws
-        -> SQLResult
-    {
+    func write(
+        _ statement: SQLStatement, with inputs: SQLTransaction.Inputs, key: RandomKey?, _ totals: inout Totals
+    ) throws -> SQLResult {
         try deferForeignKeys(inputs.defersForeignKeys)
-        let result = try with(inputs) { try judge { try run([statement], in: .statement(totals)) } }.last
+        let result = try with(inputs, key: key) { try judge { try run([statement], in: .statement(totals)) } }.last
         totals = Totals(
             frame: call.frame, limitFactor: call.limitFactor, steps: call.steps, writtenBytes: call.writtenBytes,
             indexBuilds: call.indexBuilds)
@@ -980,7 +980,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// Runs one query of a ``ReplicatedConnection``. A draft calls it within ``withRulesOfQueries(_:)``.
     func query(_ statement: SQLStatement, with inputs: SQLTransaction.Inputs) throws -> SQLResult {
         func run() throws -> SQLResult { try self.run([statement], in: .statement(Totals())).last ?? SQLResult() }
-        guard !isDraft else { return try with(inputs, run) }
+        // No member repeats a query, so any key serves.
+        guard !isDraft else { return try with(inputs, key: .random(), run) }
         sqlite3_set_last_insert_rowid(handle, inputs.lastRowID)
         changesOfClient = inputs.changes
         defer {
@@ -1000,10 +1001,13 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         return try body()
     }
 
-    private func with<Value>(_ inputs: SQLTransaction.Inputs, _ body: () throws -> Value) throws -> Value {
+    private func with<Value>(
+        _ inputs: SQLTransaction.Inputs, key: RandomKey?, _ body: () throws -> Value
+    ) throws -> Value {
         try RecordTable.resetCounters(of: raw, lastRowID: inputs.lastRowID)
         let current = CommandInputs(
-            seed: inputs.seed, wallClock: .milliseconds(inputs.time), changes: inputs.changes, on: handle)
+            Randomness(seed: inputs.seed, key: key), wallClock: .milliseconds(inputs.time), changes: inputs.changes,
+            on: handle)
         return try CommandInputs.$current.withValue(current, operation: body)
     }
 

@@ -129,7 +129,7 @@ struct SchemaTrial {
     private func run(_ sql: String) throws -> SQLError? {
         var refusal: SQLError?
         do {
-            try trial.runCommand(at: .zero, wallClock: .zero) { connection in
+            try trial.runCommand(at: .zero, randomKey: nil, wallClock: .zero) { connection in
                 do { _ = try connection.run([SQLStatement(sql)]) } catch let error as SQLError {
                     refusal = error
                     throw error

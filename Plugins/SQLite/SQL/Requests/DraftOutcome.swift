@@ -1,12 +1,15 @@
 #if SQLite
+import RaftCore
+
 /// The part that the leader adds to a command that exceeds the small budget, or has run in a ``Draft``.
 ///
 /// `base` is the number of successful commands in the state that the draft saw. The command applies only to that state.
 indirect enum DraftOutcome: Hashable, Sendable {
     /// A heavy command gets the large budget without a draft, because every voter has the space for its worst case.
     case enlarged
-    /// A heavy command fits on the disks of the voters. `seed` replaces the index, which the draft cannot know.
-    case fits(base: Int64, seed: UInt64)
+    /// A heavy command fits on the disks of the voters. `seed` and `key` replace the index and the key of its entry,
+    /// which the draft cannot know.
+    case fits(base: Int64, seed: UInt64, key: RandomKey? = nil)
     /// A heavy command has failed. The log makes that result final.
     case rejected(SQLError)
     /// The statements are the writes of an interactive transaction.
@@ -18,6 +21,7 @@ struct SQLTransaction: Hashable, Sendable {
     /// The values that a statement can observe beside the database.
     struct Inputs: Hashable, Sendable {
         var time: Int64
+        /// Selects the statement's sequence of the transaction's key.
         var seed: UInt64
         /// The values of `last_insert_rowid()` and `changes()` before the statement.
         var lastRowID: Int64
@@ -33,6 +37,8 @@ struct SQLTransaction: Hashable, Sendable {
     var foreignKeys: Bool?
     /// The inputs of each statement of the command.
     var inputs: [Inputs] = []
+    /// The key of the random values that the client has seen; nil below feature level 2 (rule C23).
+    var key: RandomKey?
 }
 
 /// The FNV-1a hash of a sequence of results. It is the same in every process.

@@ -9,11 +9,12 @@ import RaftCore
 /// |---|---|
 /// | command | 1, the time, a list of statements |
 /// | transaction | 2, `base`, the digest (8 bytes), foreign keys, a list of statements, the inputs of each |
+/// | transaction with a key | 4, the key (32 bytes), and the rest as for 2 |
 /// | foreign keys | 0 (not set); 1 (off); 2 (on) |
 /// | inputs | the time, the seed (8 bytes), the last row id, the changes, 1 if foreign keys are deferred or 0 |
 /// | other command | 3, the time, a list of statements, the connection, the draft |
 /// | connection | 0 (none); 1, foreign keys, the last row id, the changes, 1 if foreign keys are deferred or 0 |
-/// | draft | 0 (none); 1, `base` and the seed (8 bytes); 2 and an error; 3 (the large budget) |
+/// | draft | 0 (none); 1, `base` and the seed (8 bytes); 2 and an error; 3 (the large budget); 4 as 1, and a key |
 /// | error | the code, the message, the result code, the number of the statement |
 /// | query | a list of statements |
 /// | statement | the text, a list of values, a list of names with values in the order of the names' bytes |
@@ -68,10 +69,11 @@ extension ByteWriter {
             write(flag: connection.defersForeignKeys)
         }
         switch command.draft {
-        case .fits(let base, let seed):
-            write(1 as UInt8)
+        case .fits(let base, let seed, let key):
+            write(key == nil ? 1 : 4 as UInt8)
             write(signed: base)
             write(seed)
+            key?.encode(to: &self)
         case .rejected(let error):
             write(2 as UInt8)
             write(text: error.code.rawValue)
@@ -84,7 +86,8 @@ extension ByteWriter {
     }
 
     private mutating func write(_ transaction: SQLTransaction, of statements: [SQLStatement]) {
-        write(2 as UInt8)
+        write(transaction.key == nil ? 2 : 4 as UInt8)
+        transaction.key?.encode(to: &self)
         write(signed: transaction.base)
         write(transaction.digest.value)
         write(foreignKeys: transaction.foreignKeys)
@@ -172,7 +175,11 @@ extension ByteWriter {
 extension ByteReader {
     mutating func readCommand() throws -> SQLBatch {
         let kind = try read(UInt8.self)
-        if kind == 2 { return try readTransaction() }
+        if kind == 2 { return try readTransaction(key: nil) }
+        if kind == 4 {
+            let key = try RandomKey(from: &self)
+            return try readTransaction(key: key)
+        }
         guard kind == 1 || kind == 3 else { throw malformed("has an unknown kind of command") }
         let time = try readSigned()
         var command = SQLBatch(try readStatements(), time: time)
@@ -195,13 +202,15 @@ extension ByteReader {
             error.statement = statement == 0 ? nil : statement
             command.draft = .rejected(error)
         case 3: command.draft = .enlarged
+        case 4: command.draft = .fits(base: try readSigned(), seed: try read(), key: try RandomKey(from: &self))
         default: throw malformed("has an unknown kind of draft")
         }
         return command
     }
 
-    private mutating func readTransaction() throws -> SQLBatch {
+    private mutating func readTransaction(key: RandomKey?) throws -> SQLBatch {
         var transaction = SQLTransaction(base: try readSigned(), digest: ResultDigest(value: try read()))
+        transaction.key = key
         transaction.foreignKeys = try readForeignKeys()
         var command = SQLBatch(try readStatements(), time: 0)
         transaction.inputs = try command.statements.map { _ in

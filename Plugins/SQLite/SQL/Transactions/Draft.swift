@@ -24,8 +24,9 @@ final class Draft: @unchecked Sendable {
 
         init(foreignKeys: Bool?) { transaction = SQLTransaction(base: 0, foreignKeys: foreignKeys) }
 
-        /// Records the state and the disk space at the grant of the write lock.
-        mutating func begin(base: Int64, availableBytes: Int) {
+        /// Records the state and the disk space at the grant of the write lock, and the key for random values.
+        mutating func begin(base: Int64, availableBytes: Int, key: RandomKey? = nil) {
+            transaction.key = key
             transaction.base = base
             self.availableBytes = availableBytes
         }
@@ -37,7 +38,7 @@ final class Draft: @unchecked Sendable {
         }
 
         /// Returns an upper bound of the size of the command with one more statement.
-        func bytes(with statement: SQLStatement) -> Int { (history.last?.bytes ?? 32) + statement.encodedBytes + 40 }
+        func bytes(with statement: SQLStatement) -> Int { (history.last?.bytes ?? 64) + statement.encodedBytes + 40 }
 
         fileprivate mutating func append(
             _ statement: SQLStatement, with inputs: SQLTransaction.Inputs, result: SQLResult
@@ -159,6 +160,8 @@ final class Draft: @unchecked Sendable {
     private let running = Mutex<QueryCancellation?>(nil)
     private let waits = Atomic<UInt64>(0)
     private let isLogLarge = Atomic(false)
+    /// Whether the last applied entry had a key for random values, so that all members can read one in a command.
+    private let usesKeys = Atomic(false)
 
     /// - Parameter file: Returns the file of the database, or throws while it is not open.
     init(limits: SQLConnection.Limits, file: @escaping @Sendable () throws -> FileIntegrity) {
@@ -218,11 +221,21 @@ final class Draft: @unchecked Sendable {
         body()
     }
 
+    // MARK: Random values
+
+    /// Records the feature level of an applied entry. A leader applies its term's first entry before any draft.
+    func observe(_ entry: EntryPosition) { usesKeys.store(entry.randomKey != nil, ordering: .releasing) }
+
+    /// Returns a key for the random values of a draft; nil while members of release 0.1.0 may apply its command.
+    func makeKey() -> RandomKey? { usesKeys.load(ordering: .acquiring) ? .random() : nil }
+
     // MARK: Heavy commands
 
     /// Runs a command and undoes it. Returns the count of commands before it, and the disk space that it needs.
     /// - Throws: ``SQLError`` if the command fails or does not fit; another error for a problem of this member.
-    func measure(_ command: SQLBatch, seed: UInt64, availableBytes: Int) throws -> (base: Int64, bytes: Int) {
+    func measure(_ command: SQLBatch, with randomness: Randomness, availableBytes: Int) throws
+        -> (base: Int64, bytes: Int)
+    {
         try use(availableBytes) { open in
             defer { rollback() }
             let base = try begin(open, availableBytes: availableBytes)
@@ -230,7 +243,7 @@ final class Draft: @unchecked Sendable {
                 var failure: SQLError?
                 do {
                     try open.writer.run(
-                        seed: seed, wallClock: .milliseconds(command.time), isSetup: false, checksForeignKeys: true
+                        randomness, wallClock: .milliseconds(command.time), isSetup: false, checksForeignKeys: true
                     ) {
                         do { try open.connection.draft(command) } catch let error as SQLError {
                             failure = error
@@ -265,7 +278,8 @@ final class Draft: @unchecked Sendable {
             try open.updateSavepoints(for: writes)
             try raw.run("SAVEPOINT raft_statement")
             do {
-                let result = try open.connection.write(statement, with: inputs, &open.totals)
+                let result = try open.connection.write(
+                    statement, with: inputs, key: writes.transaction.key, &open.totals)
                 try raw.run("RELEASE raft_statement")
                 open.count += 1
                 return (result, open.totals.limitFactor)
@@ -335,7 +349,7 @@ final class Draft: @unchecked Sendable {
                 var digest = ResultDigest()
                 for (statement, inputs) in zip(writes.statements, transaction.inputs) {
                     try open.updateSavepoints(for: writes)
-                    digest.add(try open.connection.write(statement, with: inputs, &open.totals))
+                    digest.add(try open.connection.write(statement, with: inputs, key: transaction.key, &open.totals))
                     open.count += 1
                 }
                 guard digest == transaction.digest else { throw SQLError.conflict }

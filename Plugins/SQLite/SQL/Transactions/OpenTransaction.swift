@@ -269,7 +269,9 @@ actor OpenTransaction {
         }
         do {
             try await holding(lock) {
-                writes.begin(base: try machine.draft.commandCount(), availableBytes: lock.availableBytes)
+                writes.begin(
+                    base: try machine.draft.commandCount(), availableBytes: lock.availableBytes,
+                    key: machine.draft.makeKey())
                 if let snapshot { try validate(snapshot) }
             }
         } catch {
