@@ -47,8 +47,8 @@ struct StoredStateTests {
         }
     }
 
-    @Test("A corrupt leader is repaired beside a quarantined voter and one that needs a snapshot (C18, H4)", .slow)
-    func threeFaults() throws {
+    /// Returns a cluster with a corrupt leader, a quarantined voter, and a voter that is behind the logs of both.
+    private func makeThreeFaults() throws -> (Cluster, corrupt: SimulatedNode, quarantined: SimulatedNode) {
         var options = ClusterOptions()
         options.isStored = true
         options.features = [.stored, .corruption]
@@ -76,9 +76,27 @@ struct StoredStateTests {
         leader.disk.database.corrupt(.coldRows)
         core.start(followers[1])
         try cluster.run(for: 60 * second)
+        return (cluster, leader, followers[0])
+    }
+
+    @Test("A corrupt leader is repaired beside a quarantined voter and one that needs a snapshot (C18, H4)", .slow)
+    func threeFaults() throws {
+        let (cluster, corrupt, _) = try makeThreeFaults()
         withKnownIssue("the only intact state is behind both compacted logs") {
-            #expect(leader.disk.database.committed.corruption == nil)
+            #expect(corrupt.disk.database.committed.corruption == nil)
         }
+        withExtendedLifetime(cluster) {}
+    }
+
+    @Test("Phase 2 expects no snapshot from a quarantined state that is right, which no node can know (H4)", .slow)
+    func rightStateInQuarantine() throws {
+        let (cluster, _, quarantined) = try makeThreeFaults()
+        let core = cluster.core
+        _ = core.properties.divergence.advance(quarantined, to: core.properties.lastCommitted.next, false)
+        try #require(core.properties.correctMembers.contains { $0 === quarantined })
+        core.write = { [unowned cluster] in cluster.write(.write(key: 0, value: 1), at: $0, completion: $1) }
+        try Phases(of: cluster).runLiveness()
+        #expect(core.counts[PhaseException.lostState.rawValue] == 1)
     }
 
     @Test("A reverted node finds its later run by a command that was refused during a library switch (M10, C17)")
