@@ -30,6 +30,9 @@ final class FormationWait: Sendable {
 
 // A call waits only after the driver has rejected it, so the calls of a running cluster pay nothing for this.
 extension Raft {
+    /// Whether a call that comes before the cluster is formed would wait. That wait runs on the real clock.
+    package var waitsForFormation: Bool { formation.isForming }
+
     /// Lets calls wait for the cluster from now on, as long as a command may wait for a leader.
     package func expectFormation() {
         let timeout = bootstrapDelay + options.electionTimeout.upperBound * 30

@@ -68,21 +68,23 @@ extension SessionRequest {
 
 // Calls of a daemon's remote clients. They are not generic, because the types that generic code uses are looked up at
 // run time. That would take longer than the rest of the call.
-extension Raft where Machine == AnyStateMachine {
-    /// Proposes an encoded command of a remote client.
+extension NodeHost {
+    /// Proposes an encoded command of a remote client. The outputs of the node's state machine must be bytes.
     package func proposeForClient(
         _ command: [UInt8], traits: CommandTraits, as call: SessionRequest?, trace: TraceContext?,
         completion: @escaping CallbackProposal<[UInt8]>.Completion
     ) {
         do throws(RaftError) {
             try call?.check()
-            host.mailbox.post(
+            mailbox.post(
                 proposal: ClientProposal(command, traits: traits, as: call, trace: trace, completion: completion))
         } catch {
             completion(.failure(error))
         }
     }
+}
 
+extension Raft where Machine == AnyStateMachine {
     /// Passes a copy of the state machine to `completion`. Where only the leader may answer, other nodes name it.
     package func readForClient(
         _ guarantee: ReadGuarantee, trace: TraceContext?, client: ReaderPool.Client = nil,

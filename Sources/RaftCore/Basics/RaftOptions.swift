@@ -167,6 +167,8 @@ public struct RaftOptions: Hashable, Sendable {
     package var inboxCalls = 65_536
     /// The maximum number of messages of peers that wait in the node's inbox. Beyond them they are dropped.
     package var inboxMessages = 16_384
+    /// The budget of proposal bytes for one iteration of the driver; further proposals are deferred (rule P6).
+    package var proposalBytesPerIteration = 2 << 20
     /// The maximum number of entries that the state machine applies in one step.
     package var applyBatch = 4096
     /// The time for which the state machine, clients, or large proposals may keep the driver's thread (rule P6).

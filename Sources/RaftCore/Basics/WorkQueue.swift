@@ -15,6 +15,9 @@ struct WorkQueue<Item: Sendable>: ~Copyable, Sendable {
     /// The number of items that wait.
     var count: Int { state.withLock { $0.items.count } }
 
+    /// A copy of the items that wait.
+    var items: [Item] { state.withLock { $0.items } }
+
     /// Queues an item.
     /// - Returns: whether the caller must schedule the job.
     func append(_ item: Item) -> Bool {

@@ -27,7 +27,7 @@ struct EncodedCalls: Sendable {
     }
 
     private init(erased raft: Raft<AnyStateMachine>) {
-        propose = { raft.proposeForClient($0, traits: $1, as: $2, trace: $3, completion: $4) }
+        propose = { raft.host.proposeForClient($0, traits: $1, as: $2, trace: $3, completion: $4) }
         read = { raft.readForClient($0, trace: $1, client: $2, completion: $3) }
     }
 

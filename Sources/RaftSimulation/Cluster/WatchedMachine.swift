@@ -67,7 +67,10 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
     /// - Parameter release: the release to simulate; nil for that of `machine`.
     init(_ machine: Machine, watcher: (any MachineWatcher)?, isInline: Bool, release: StateMachineRelease? = nil) {
         memory = WatchedState(machine: machine)
-        self.release = release ?? StateMachineRelease(of: machine)
+        var release = release ?? StateMachineRelease(of: machine)
+        let traits = release.traitsOfCommand
+        release.traitsOfCommand = { try traits(TaggedCommand.command(in: $0)) }
+        self.release = release
         self.watcher = Watcher(watcher: watcher)
         self.isInline = isInline
     }
@@ -156,7 +159,7 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
     }
 
     static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> WatchedCommand<Machine.Command> {
-        WatchedCommand(bytes: [UInt8](bytes), command: try Machine.decodeCommand(bytes))
+        WatchedCommand(bytes: [UInt8](bytes), command: try Machine.decodeCommand(TaggedCommand.command(in: bytes)))
     }
 }
 

@@ -110,9 +110,10 @@ extension ClusterCore {
     }
 
     /// Returns the version that a command needs. In a run with an upgrade, about a quarter of those of clients need 2.
-    func version(of command: some Sequence<UInt8>) -> Int {
-        guard options.upgradeTime != nil, command.reduce(0, ^) % 4 == 0 else { return 1 }
-        return properties.times.timerCommands.contains(Array(command)) ? 1 : 2
+    func version(of payload: some Sequence<UInt8>) -> Int {
+        guard options.upgradeTime != nil else { return 1 }
+        let command = Array(payload).withUnsafeBytes { Array(TaggedCommand.command(in: $0)) }
+        return command.reduce(0, ^) % 4 != 0 || properties.times.timerCommands.contains(command) ? 1 : 2
     }
 }
 

@@ -169,6 +169,7 @@ extension ClusterOptions {
             raft.maximumRequestBytes = Int(random.next(in: 1...500))
             raft.maximumUncommittedBytes = Int(random.next(in: 1...2000))
             raft.applyBatch = Int(random.next(in: 1...20))
+            raft.proposalBytesPerIteration = random.pick([1, 100, 2000])
             // Lower than users may set it, so that entries are read from storage.
             raft.cacheBytes = Int(random.next(in: 1...1000))
         }

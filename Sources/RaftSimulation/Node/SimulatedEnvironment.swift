@@ -16,9 +16,10 @@ struct SimulatedEnvironment: RuntimeEnvironment {
     var driverQueue: any TimedQueue { serialQueue }
 
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue {
-        let serialQueue = SimulatedQueue(process: process, purpose: purpose)
-        if purpose == .storage { process.storageQueue = serialQueue }
-        return serialQueue
+        guard purpose == .storage else { return SimulatedQueue(process: process, purpose: purpose) }
+        let storageQueue = SimulatedStorageQueue(process: process, driverQueue: serialQueue)
+        process.storageQueue = storageQueue
+        return storageQueue
     }
 }
 
@@ -27,10 +28,8 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
     private let process: SimulatedProcess
     private let purpose: QueuePurpose?
     private var last = Instant.origin
-    /// Jobs that are scheduled and have not begun. On a storage's queue, these are the writes in progress.
-    private(set) var waiting: [any Job] = []
-    /// Whether a job has started and not completed. On a storage's queue, no waiting job can then have begun.
-    private(set) var isRunningJob = false
+    /// The last job of the driver's queue. Its event retains it.
+    private weak var wakeUp: SimulatedJob?
 
     init(process: SimulatedProcess, purpose: QueuePurpose?) {
         self.process = process
@@ -46,7 +45,10 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
             return
         }
         switch purpose {
-        case nil: world.insert(.job(process, job), at: world.now)
+        case nil:
+            let wakeUp = SimulatedJob { job.run() }
+            self.wakeUp = wakeUp
+            world.insert(.job(process, wakeUp), at: world.now)
         case .machine:
             last = max(last, world.now + process.machineRandom.next(in: process.cluster.options.applyDelay))
             world.insert(.job(process, job), at: last)
@@ -56,11 +58,7 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
         case .mark, .snapshot:
             last = max(last, world.now + node.disk.nextDelay())
             world.insert(.job(process, job), at: last)
-        case .storage:
-            last = max(last, world.now + node.disk.nextDelay())
-            if let until = node.disk.hangsUntil, until > last { last = until }
-            waiting.append(job)
-            world.insert(.job(process, Commit(serialQueue: self, job: job)), at: last)
+        case .storage: preconditionFailure("storage has a `SimulatedStorageQueue`")
         }
     }
 
@@ -72,26 +70,15 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
             .timer(process, job, generation: generation), at: process.node.clock.worldTime(of: instant))
     }
 
-    /// A job of a disk that may hang while it waits. Unchecked, because a simulation is confined to one thread.
-    private final class Commit: Job, @unchecked Sendable {
-        let serialQueue: SimulatedQueue
-        let job: any Job
+    /// Runs the driver now if it has mail, as its own thread would while another one blocks.
+    func runDriverNow() { wakeUp?.run() }
+}
 
-        init(serialQueue: SimulatedQueue, job: any Job) {
-            self.serialQueue = serialQueue
-            self.job = job
-        }
+/// A job that runs a closure at most once. Unchecked, because a simulation is confined to one thread.
+final class SimulatedJob: Job, @unchecked Sendable {
+    private var body: (() -> Void)?
 
-        func run() {
-            let world = serialQueue.process.cluster.world
-            if let until = serialQueue.process.node.disk.hangsUntil, until > world.now {
-                world.insert(.job(serialQueue.process, self), at: until)
-                return
-            }
-            serialQueue.waiting.removeAll { $0 === job }
-            serialQueue.isRunningJob = true
-            job.run()
-            serialQueue.isRunningJob = false
-        }
-    }
+    init(_ body: @escaping () -> Void) { self.body = body }
+
+    func run() { body.take()?() }
 }

@@ -18,7 +18,7 @@ final class SimulatedProcess: @unchecked Sendable {
     var rotsUnnoticed = false
     let timers = SimulatedTimers()
     var storage: SimulatedStorage?
-    var storageQueue: SimulatedQueue?
+    var storageQueue: SimulatedStorageQueue?
     /// The jobs that wait on the node's `hungQueues`, oldest first.
     var hungJobs: [(queue: SimulatedQueue, job: any Job)] = []
     var driver: Driver?
@@ -108,6 +108,7 @@ final class SimulatedProcess: @unchecked Sendable {
         watch = nil
         supervisor = nil
         storage = nil
+        storageQueue?.discard()
         storageQueue = nil
         hungJobs = []
     }

@@ -78,6 +78,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
     }
 
     func commit(_ batches: [StorageBatch]) throws {
+        process.storageQueue?.willCommit()
         if let own { return try commit(batches, to: own) }
         if survivors == nil {
             guard process.passesBoundary() else { throw StorageError(.io, "the process is dead") }
@@ -154,6 +155,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
 
     private func recordWritten(_ batches: [StorageBatch]) {
         process.node.submissions.removeFirst(min(batches.count, process.node.submissions.count))
+        if !process.node.submissions.isEmpty { process.cluster.world.coverage.add(.writeDuringCommit) }
         process.properties?.wrote(batches, on: process.node)
         if batches.contains(where: { !$0.repairs.isEmpty }) { process.cluster.repaired(process) }
         process.cluster.world.trace.record(

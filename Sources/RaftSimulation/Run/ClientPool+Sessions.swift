@@ -46,7 +46,10 @@ extension ClientPool {
             calls.append(
                 Call(client: client, operation: nil, invoked: cluster.now, mustSee: .zero, process: process))
             clients[client].waitsFor = number
-            raft.openSession { [unowned self] in opened(number, $0) }
+            raft.openSession { [unowned self, witness = CallWitness(at: process)] in
+                witness.recordAnswer()
+                opened(number, $0)
+            }
         } else if let pending = session.pending {
             send(pending, as: number, for: client, on: process, raft)
         } else {
@@ -84,7 +87,7 @@ extension ClientPool {
         clients[client].waitsFor = number
         guard let sessionCall = call.session else { return }
         let request: SessionRequest = session.usesKeys ? .key(sessionCall.key) : .call(sessionCall)
-        raft.propose(encoded: pending.payload, as: request) { [unowned self] in proposed(number, $0) }
+        propose(number, as: request, isRemote: !session.usesKeys || clients[client].random.chance(200), on: raft)
         guard session.usesKeys else { return }
         if pending.isUnknown || pending.isAnswered { core.world.coverage.add(.keyRetried) }
         // The next attempt goes to any member.

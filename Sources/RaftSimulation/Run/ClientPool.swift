@@ -35,6 +35,10 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         /// The index that a read must see (rule R1).
         var mustSee: LogIndex
         var process: SimulatedProcess
+        /// The task that awaits the outcome; nil if a callback gets it.
+        var task: SimulatedTask?
+        /// The calls whose outcomes come together with this one, itself among them; nil outside a batch.
+        var batch: Range<Int>?
         /// Whether the client knows the outcome or has given up.
         var isSettled = false
         /// Whether the node has answered.
@@ -50,8 +54,11 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     var calls: [Call] = []
     var history: [WorkloadRecord<Work.Operation, Work.Answer>] = []
     private var rejected: [[UInt8]] = []
-    /// The numbers of the calls of probes. No client waits for them.
-    private var probes: [Int] = []
+    /// The numbers of the calls of probes and bursts. No client waits for them.
+    private var sideCalls: [Int] = []
+    private lazy var bursts = BurstClient(of: self)
+    /// The number of the first call that may still be open.
+    private var firstOpen = 0
     private var isRunning = false
     var completed = 0
     var unknown = 0
@@ -62,7 +69,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         world = SimulatedWorld(cluster)
         self.workload = workload
         self.plan = plan
-        // The first one also owns the probes.
+        // The first one also owns the side calls.
         clients = (0..<max(1, plan.clients)).map { client in
             Client(
                 random: SeededRandom(seed: plan.seed, of: .client, client), session: Self.session(of: client, plan))
@@ -75,7 +82,11 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         isRunning = true
         workload.start(in: world)
         for client in 0..<plan.clients { next(client) }
+        if plan.clients > 0 { bursts.start() }
     }
+
+    /// Releases the tasks that still wait, after the run.
+    func discardTasks() { bursts.discardTasks() }
 
     func stop() {
         isRunning = false
@@ -117,33 +128,59 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         if begin(operation, payload: payload, for: client, on: process, raft) { return }
         let number = begin(operation, of: client, at: process)
         calls[number].payload = payload
-        raft.propose(encoded: payload) { [unowned self] in proposed(number, $0) }
+        propose(number, on: raft)
         wait(for: number)
     }
 
-    /// Proposes the workload's next command for a `HealthProbe`. It is a part of the history like any other.
-    private func probe(at process: SimulatedProcess, completion: @escaping HealthProbe.Completion) {
+    /// Sends the command of a call, and handles its outcome.
+    /// - Parameter isRemote: Whether it enters the node as the command of a remote client does.
+    func propose(
+        _ number: Int, as request: SessionRequest? = nil, isRemote: Bool = false,
+        on raft: SimulatedCluster<Work.Machine>.Node, then observe: @escaping @Sendable (RaftError?) -> Void = { _ in }
+    ) {
+        guard let payload = calls[number].payload else { return }
+        let witness = CallWitness(at: calls[number].process)
+        let completion: CallbackProposal<Work.Machine.Output>.Completion = { [unowned self] result in
+            witness.recordAnswer()
+            proposed(number, result)
+            if case .failure(let error) = result { observe(error) } else { observe(nil) }
+        }
+        // A daemon's clients have an entry of their own, for state machines whose outputs are bytes.
+        guard isRemote, Work.Machine.Output.self == [UInt8].self,
+            let traits = try? raft.release.traits(of: payload, atMost: raft.maximumCommandBytes)
+        else { return raft.propose(encoded: payload, as: request, isRemote: isRemote, completion: completion) }
+        raft.host.proposeForClient(payload, traits: traits, as: request, trace: nil) { [unowned self] result in
+            if case .success = result { core.world.coverage.add(.remoteAnsweredWithBytes) }
+            completion(result.map { (unsafeBitCast($0.output, to: Work.Machine.Output.self), $0.index) })
+        }
+    }
+
+    /// Records a call with the workload's next command, for which no client waits. It is a part of the history like
+    /// any other, as an operation of client 0.
+    /// - Returns: The number of the call and its command; nil if the clients of this workload only read.
+    func beginSideCall(at process: SimulatedProcess) -> (number: Int, command: Work.Machine.Command)? {
         for _ in 0..<100 {
             let operation = workload.nextOperation(of: 0, using: &clients[0].random)
-            guard let payload = try? workload.command(for: operation).map({ try Work.Machine.encoded($0) }) else {
-                continue
-            }
-            let number = calls.count
+            guard let command = workload.command(for: operation), let payload = try? Work.Machine.encoded(command)
+            else { continue }
+            sideCalls.append(calls.count)
             calls.append(
                 Call(
                     client: 0, operation: operation, invoked: cluster.now, payload: payload, mustSee: .zero,
                     process: process))
-            probes.append(number)
-            cluster.raft(process.node)?.propose(encoded: payload) { [unowned self] result in
-                proposed(number, result)
-                guard case .failure(let error) = result else { return completion(nil) }
-                // A command that the state machine itself refuses has been committed and applied.
-                completion(error.code == .refused && error.refusal(as: SwitchingLibrary.self) == nil ? nil : error)
-            }
-            return
+            return (calls.count - 1, command)
         }
-        // The clients of this workload only read.
-        completion(nil)
+        return nil
+    }
+
+    /// Proposes the workload's next command for a `HealthProbe`.
+    private func probe(at process: SimulatedProcess, completion: @escaping HealthProbe.Completion) {
+        guard let raft = cluster.raft(process.node) else { return }
+        guard let (number, _) = beginSideCall(at: process) else { return completion(nil) }
+        propose(number, on: raft) { error in
+            // A command that the state machine itself refuses has been committed and applied.
+            completion(error?.code == .refused && error?.refusal(as: SwitchingLibrary.self) == nil ? nil : error)
+        }
     }
 
     /// Reads in one of all the ways. Some are answered by the leader only, the others by any node.
@@ -161,7 +198,12 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         }
         let number = begin(operation, of: client, at: process)
         calls[number].reading = kind
-        raft.read(ReadGuarantee(kind: kind), proven: { [unowned self] in read(number, $0, proof: $1) })
+        raft.read(
+            ReadGuarantee(kind: kind),
+            proven: { [unowned self, witness = CallWitness(at: process)] in
+                witness.recordAnswer()
+                read(number, $0, proof: $1)
+            })
         wait(for: number)
     }
 
@@ -210,7 +252,8 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         switch result {
         case .success(let (output, index)):
             checkCommitted(payload, index)
-            core.properties.answered(at: index, on: calls[number].process)
+            // These checks are about the moment of the answer, and a task continues later.
+            if calls[number].task == nil { core.properties.answered(at: index, on: calls[number].process) }
             if let call = calls[number].session { checkFirst(call, output, at: index) }
             core.properties.highestAcknowledged = max(core.properties.highestAcknowledged, index)
             core.world.coverage.add(.proposalCommitted)
@@ -376,7 +419,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
 
     /// Breaks the connections to a dead process.
     private func processEnded(_ process: SimulatedProcess) {
-        for number in probes where calls[number].process === process {
+        for number in sideCalls where calls[number].process === process {
             settle(number, nil)
         }
         for (client, state) in clients.enumerated() {
@@ -387,6 +430,22 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     }
 
     // MARK: Judgement
+
+    /// Checks that some queue of a process holds each command whose caller still waits (rule W1).
+    func recountCalls(of process: SimulatedProcess) {
+        firstOpen = calls[firstOpen...].firstIndex { !$0.hasEnded && !$0.process.isDead } ?? calls.count
+        let waiting = calls.indices[firstOpen...].filter {
+            calls[$0].process === process && !calls[$0].hasEnded && calls[$0].payload != nil
+                && calls[$0].task?.isRunnable != true
+        }
+        guard !waiting.isEmpty, let driver = process.driver else { return }
+        let held = Set(driver.heldProposals.map(\.payload))
+        for number in waiting {
+            let awaited = calls[calls[number].batch ?? number..<number + 1]
+            guard !awaited.contains(where: { $0.payload.map(held.contains) == true }) else { continue }
+            core.world.fail("W1", "call \(number) is open, but no queue of node \(process.node.id) holds it")
+        }
+    }
 
     /// Returns calls to living processes that never completed; nil if there are none (rules W1, R3).
     func openCalls() -> String? {
@@ -415,6 +474,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
                     at: core.world.now)
             }
         }
+        try bursts.judge()
         closeHistory()
         try workload.check(history)
     }

@@ -51,6 +51,7 @@ public final class Simulation<Work: Workload> {
     /// Runs the simulation.
     /// - Throws: `SimulationFailure`.
     public func run() throws(SimulationFailure) -> SimulationReport {
+        defer { clients.discardTasks() }
         do {
             try runPhases()
         } catch {
@@ -146,11 +147,12 @@ public final class Simulation<Work: Workload> {
         }
     }
 
-    /// Checks the totals of all nodes every second, because a restart would hide a leak.
+    /// Checks the totals and the open calls of all nodes every second, because a restart would hide a leak.
     private func keepRecounting() {
         core.world.after(second) { [unowned self] in
             for node in core.nodes {
                 core.checkTotals(of: node, isIdle: false)
+                if let process = node.process { clients.recountCalls(of: process) }
             }
             keepRecounting()
         }

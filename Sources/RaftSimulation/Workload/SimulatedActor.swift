@@ -125,7 +125,9 @@ public final class SimulatedActor<Machine: StateMachine> {
             guard let process = node.process, process === wanted ?? process, let raft = world.cluster?.raft(node) else {
                 return deliver(after: delay()) { end(.failure(RaftError(.unreachable, "node \(node.id) is down"))) }
             }
+            let witness = CallWitness(at: process)
             let reply = Callback<Result<Value, RaftError>> { [self] result in
+                witness.recordAnswer()
                 guard !process.isDead else { return }
                 answered(result)
                 deliver(after: delay()) { end(result) }

@@ -28,6 +28,11 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     /// A leader answered a follower without a round of heartbeats, and a follower had several requests outstanding.
     case readIndexAtOnce, readIndexPipelined
     case callTimedOut
+    /// A write reached the writer while it made the commit before.
+    case writeDuringCommit
+    // Commands of tasks and of remote clients, and their batches.
+    case taskAnswered, remoteAnswered, remoteAnsweredWithBytes, largeCommandApplied, batchApplied, batchPartlyApplied
+    case cancelledBeforeSending, cancelledAndApplied
     // Client sessions.
     case sessionOpened, sessionRepeated, sessionRefused, sessionExpired
     /// A session or an idempotency key was rejected at its limit, and a retry came after its key had expired.

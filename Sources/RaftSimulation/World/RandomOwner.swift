@@ -30,6 +30,8 @@ enum RandomOwner: UInt64 {
     case supervisor
     /// The core, the lasting faults and the victims of phase 2.
     case phases
+    /// The client that sends bursts.
+    case bursts
 }
 
 extension SeededRandom {

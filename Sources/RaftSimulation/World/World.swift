@@ -24,6 +24,8 @@ final class World {
     var deliver: (Delivery) -> Void = { _ in }
     /// The number of past events.
     private(set) var eventCount = 0
+    /// Whether the present event is a job of a process, which may have taken calls out of their queues.
+    private(set) var isRunningJob = false
 
     init(trace: TraceRecorder) { self.trace = trace }
 
@@ -76,18 +78,24 @@ final class World {
             if let until = process.node.pausedUntil, until > now {
                 queue.insert(event, at: until)
             } else {
-                job.run()
+                run(job)
             }
         case .timer(let process, let job, let generation):
             guard !process.isDead else { return }
             if let until = process.node.pausedUntil, until > now {
                 queue.insert(event, at: until)
             } else if process.timers.isCurrent(job, generation) {
-                job.run()
+                run(job)
             }
         case .delivery(let delivery): deliver(delivery)
         case .call(let body): body()
         }
+    }
+
+    private func run(_ job: any Job) {
+        isRunningJob = true
+        job.run()
+        isRunningJob = false
     }
 }
 

@@ -110,7 +110,7 @@ struct DriverTests {
         let before = bench.engine.log.last.index
         let order = DriverBench.Outcomes<UInt8>()
         for number in 1...5 as ClosedRange<UInt8> {
-            let payload = [UInt8](repeating: number, count: Mailbox.bytesPerIteration / 2)
+            let payload = [UInt8](repeating: number, count: options.proposalBytesPerIteration / 2)
             bench.driver.mailbox.post(
                 proposal: CallbackProposal<Int>(payload: payload) { order.append($0.map { _ in number }) })
         }
@@ -126,7 +126,7 @@ struct DriverTests {
     @Test("A batch is not divided between turns, however large it is (P6)")
     func largeBatch() {
         let mailbox = Mailbox(EngineOptions(), on: ManualQueue())
-        let payload = [UInt8](repeating: 1, count: Mailbox.bytesPerIteration)
+        let payload = [UInt8](repeating: 1, count: RaftOptions().proposalBytesPerIteration)
         let output = UnsafeMutablePointer<Int>.allocate(capacity: 1)
         defer { output.deallocate() }
         for count in [3, 2] {

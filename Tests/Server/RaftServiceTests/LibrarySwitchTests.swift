@@ -157,7 +157,7 @@ struct LibrarySwitchTests {
             let call = SessionCall(session: session.id, serial: serial, lowestUnanswered: 1)
             let command = try Cluster.encoded(Int(serial) + 1)
             return await withCheckedContinuation { done in
-                node.proposeForClient(command, traits: CommandTraits(), as: .call(call), trace: nil) {
+                node.host.proposeForClient(command, traits: CommandTraits(), as: .call(call), trace: nil) {
                     done.resume(returning: (try? $0.get()) != nil)
                 }
             }

@@ -116,7 +116,8 @@ package enum SeedRun {
         if features.contains(.transactions) { return try run(TransactionWorkload()) }
         var random = SeededRandom(seed: seed)
         let registers = RegisterWorkload(keys: 1 + random.index(below: 5))
-        return try features.contains(.timers) ? run(TimedRegisterWorkload(registers: registers)) : run(registers)
+        if features.contains(.timers) { return try run(TimedRegisterWorkload(registers: registers)) }
+        return try random.chance(500) ? run(EncodedRegisterWorkload(registers: registers)) : run(registers)
     }
 
     private static func runScript(

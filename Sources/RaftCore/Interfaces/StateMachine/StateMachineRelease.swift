@@ -10,7 +10,7 @@ package struct StateMachineRelease: Sendable {
     /// The name of the state machine, for members, clients and backups.
     package private(set) var name = ""
     /// Decodes a command, and returns its traits (rule C9).
-    private let traitsOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> CommandTraits
+    package var traitsOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> CommandTraits
     /// Returns the hash by which a retry with an idempotency key is recognised (rule W12).
     private(set) var fingerprint: @Sendable (UnsafeRawBufferPointer) -> UInt64 = { XXH64.hash($0) }
     /// Returns the summary of a command for the audit log; nil unless it is an ``AuditedCommand``.

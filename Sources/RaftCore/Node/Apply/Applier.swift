@@ -97,6 +97,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     var queuedCount: Int { queue.count + heldCount.load(ordering: .relaxed) }
 
+    var pendingRequests: [ApplyRequest] { state.held + queue.items }
+
     var outputFeed: AnyObject { outputs }
 
     /// Queues a request. The driver limits the queue: it accepts no proposals and no reads while too many requests

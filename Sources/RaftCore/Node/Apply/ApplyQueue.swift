@@ -20,7 +20,7 @@ final class ApplyQueue {
     let digests: StateDigests
     let budget: DiskBudget
     let refusals: RefusalHistory
-    private let applier: any AnyApplier
+    let applier: any AnyApplier
     private let mailbox: Mailbox
     /// The queue of the state machine; nil if it runs on the driver's queue.
     private let ownQueue: (any SerialQueue)?

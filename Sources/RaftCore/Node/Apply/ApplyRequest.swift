@@ -57,6 +57,8 @@ enum StateSync: Sendable {
 protocol AnyApplier: Job {
     /// The number of waiting requests. The driver limits it.
     var queuedCount: Int { get }
+    /// The requests that are queued or held back. The applier must not run meanwhile.
+    var pendingRequests: [ApplyRequest] { get }
     /// The `OutputFeed` with the outputs of the state machine.
     var outputFeed: AnyObject { get }
     /// Queues a request. If the applier runs on the driver's queue, the caller must then call `run`.

@@ -14,7 +14,7 @@ final class PendingCalls {
     /// Proposals that go to another member, because this node does not lead.
     @exclusivity(unchecked) var forwarder: Forwarder
     /// Proposals of an earlier leadership of this node.
-    @exclusivity(unchecked) private var undecided = UndecidedProposals()
+    @exclusivity(unchecked) private(set) var undecided = UndecidedProposals()
     /// Reads that wait for confirmation by a quorum or by the leader.
     @exclusivity(unchecked) private var reads: [ReadID: StateMachineRead] = [:]
     @exclusivity(unchecked) private var lastRead = ReadID(rawValue: 0)

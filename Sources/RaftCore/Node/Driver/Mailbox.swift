@@ -24,9 +24,6 @@ final class Mailbox: Job, @unchecked Sendable {
     /// The result of a drain: whether it found input, and whether it deferred some to a later iteration.
     enum DrainResult { case empty, partial, complete }
 
-    /// The budget of proposal bytes for one iteration; further proposals are deferred (rule P6).
-    static var bytesPerIteration: Int { 2 << 20 }
-
     private struct State {
         var contents = Contents()
         var proposalBytes = 0
@@ -44,12 +41,12 @@ final class Mailbox: Job, @unchecked Sendable {
         /// Requeues the proposals that exceed the budget. A batch is never split, so that a rejection leaves no gap in
         /// it.
         @inline(never)
-        mutating func deferExcess(of proposals: inout [Proposal]) {
+        mutating func deferExcess(of proposals: inout [Proposal], beyond budget: Int) {
             var count = 0
             var bytes = 0
             for proposal in proposals {
                 let continuesBatch = count > 0 && proposal.batch != nil && proposal.batch === proposals[count - 1].batch
-                guard bytes < Mailbox.bytesPerIteration || continuesBatch else { break }
+                guard bytes < budget || continuesBatch else { break }
                 bytes += proposal.payload.count
                 count += 1
             }
@@ -65,6 +62,7 @@ final class Mailbox: Job, @unchecked Sendable {
     private let lastID = Atomic<UInt64>(0)
     private let maximumCalls: Int
     private let maximumEnvelopes: Int
+    private let bytesPerIteration: Int
     private let queue: any TimedQueue
     /// The driver, from its start until it has stopped. It is not weak, because a weak reference would make each retain
     /// of the driver slow.
@@ -73,8 +71,12 @@ final class Mailbox: Job, @unchecked Sendable {
     init(_ options: EngineOptions, on queue: any TimedQueue) {
         maximumCalls = options.inboxCalls
         maximumEnvelopes = options.inboxMessages
+        bytesPerIteration = options.proposalBytesPerIteration
         self.queue = queue
     }
+
+    /// A copy of the input that waits.
+    var queued: Contents { state.withLock { $0.contents } }
 
     /// The number of queued messages, calls and reports.
     var count: Int { state.withLock { $0.contents.count } }
@@ -193,11 +195,11 @@ final class Mailbox: Job, @unchecked Sendable {
                 return .empty
             }
             swap(&state.contents, &contents)
-            guard state.proposalBytes > Self.bytesPerIteration else {
+            guard state.proposalBytes > bytesPerIteration else {
                 state.proposalBytes = 0
                 return .complete
             }
-            state.deferExcess(of: &contents.proposals)
+            state.deferExcess(of: &contents.proposals, beyond: bytesPerIteration)
             return state.contents.isEmpty ? .complete : .partial
         }
     }

@@ -3,14 +3,15 @@ import Synchronization
 
 /// The worker that writes to storage in order. All writes that are waiting go into one commit (group commit). It runs
 /// on a queue that may block, and reports the writes of a commit to the driver together.
-final class StorageWriter: Job {
-    private struct Read {
+package final class StorageWriter: Job {
+    struct Read {
         var range: Range<LogIndex>
         var peer: NodeID
         var attempt: UInt32
     }
 
-    private struct Queue {
+    /// The requests that wait, or that one commit serves.
+    package struct Work: Sendable {
         var batches: [StorageBatch] = []
         var ids: [WriteID] = []
         var reads: [Read] = []
@@ -26,7 +27,7 @@ final class StorageWriter: Job {
     private let liveness: LivenessCounters
     private let clock: @Sendable () -> Instant
     private let report: @Sendable (Mail) -> Void
-    private let queue = Mutex(Queue())
+    private let queue = Mutex(Work())
     /// The state of writes. Only `run` changes it, and it never runs twice at the same time.
     private let sequence = Mutex(WriteSequence())
     /// The durations of commits. The lock is held only to add one value per commit.
@@ -80,44 +81,53 @@ final class StorageWriter: Job {
         if mustSchedule { serialQueue.schedule(self) }
     }
 
-    func run() {
-        while true {
-            let work: Queue? = queue.withLock { queue in
-                if queue.batches.isEmpty, queue.reads.isEmpty, queue.probe == nil {
-                    queue.isScheduled = false
-                    return nil
-                }
-                let work = queue
-                queue.batches = []
-                queue.ids = []
-                queue.reads = []
-                queue.probe = nil
-                return work
-            }
-            guard let work else { return }
-            // Under load this loop does not end, so the job that reports liveness cannot run. Report it here.
-            liveness.countWrite()
-            if work.hasFailed { continue }
-            if !work.batches.isEmpty {
-                do {
-                    let outcome = try sequence.withLock {
-                        try $0.write(work.batches, work.ids) { try self.commit($0) }
-                    }
-                    let persisted = outcome?.persisted ?? work.ids
-                    if !persisted.isEmpty { report(.persisted(persisted)) }
-                    if let outcome, !outcome.rejected.isEmpty {
-                        report(.input(.writesRejected(outcome.rejected, outcome.reason)))
-                    }
-                } catch {
-                    // The first failure is final: nothing after it counts (rule D2).
-                    queue.withLock { $0.hasFailed = true }
-                    report(.failure(.storage(error)))
-                    continue
-                }
-            }
-            for read in work.reads { perform(read) }
-            if let bytes = work.probe { perform(probe: bytes) }
+    package func run() {
+        while let work = takeWork() {
+            perform(work)
         }
+    }
+
+    /// Removes and returns all work that waits. Returns nil if there is none: the job must then end.
+    ///
+    /// The simulator calls this and `perform` in place of `run`, and lets the time of a commit pass between them.
+    package func takeWork() -> Work? {
+        queue.withLock { queue in
+            if queue.batches.isEmpty, queue.reads.isEmpty, queue.probe == nil {
+                queue.isScheduled = false
+                return nil
+            }
+            let work = queue
+            queue.batches = []
+            queue.ids = []
+            queue.reads = []
+            queue.probe = nil
+            return work
+        }
+    }
+
+    /// Commits the writes of `work` together, carries out its reads, and reports the results.
+    package func perform(_ work: Work) {
+        // Under load `run` does not return, so the job that reports liveness cannot run. Report it here.
+        liveness.countWrite()
+        guard !work.hasFailed else { return }
+        if !work.batches.isEmpty {
+            do {
+                let outcome = try sequence.withLock {
+                    try $0.write(work.batches, work.ids) { try self.commit($0) }
+                }
+                let persisted = outcome?.persisted ?? work.ids
+                if !persisted.isEmpty { report(.persisted(persisted)) }
+                if let outcome, !outcome.rejected.isEmpty {
+                    report(.input(.writesRejected(outcome.rejected, outcome.reason)))
+                }
+            } catch {
+                // The first failure is final: nothing after it counts (rule D2).
+                queue.withLock { $0.hasFailed = true }
+                return report(.failure(.storage(error)))
+            }
+        }
+        for read in work.reads { perform(read) }
+        if let bytes = work.probe { perform(probe: bytes) }
     }
 
     /// Checks at once whether the disk has space for `bytes` of entries, and reports the answer.

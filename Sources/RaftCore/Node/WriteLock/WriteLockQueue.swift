@@ -128,6 +128,13 @@ final class WriteLockQueue {
         }
     }
 
+    /// The proposals of the holder and of the requests behind it, until their entries are appended.
+    var proposals: [Proposal] {
+        let heavy = ([holder?.request] + waiters).compactMap { $0?.heavy?.proposal }
+        guard case .proposing(_, let proposal?) = holder?.phase else { return heavy }
+        return heavy + [proposal]
+    }
+
     // MARK: Input
 
     func handle(_ mail: WriteLockMail, _ engine: inout RaftEngine, at now: Instant) {
