@@ -27,8 +27,8 @@ comma := ,
 LONG_TESTS := 'isProving|hasSwitches|RuleCheck'
 SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests \
 	RaftctlTests RaftServiceTests
-# Of RaftServiceTests, the sanitizers run only the suites of the server for clients, and those of cancelled tasks.
-SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient|CancellationRace|TaskCancellation)
+# Of RaftServiceTests, the sanitizers run only the suites of the server for clients, of cancelled tasks, and the stress test.
+SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient|CancellationRace|TaskCancellation|WritePathStress)
 # The thread sanitizer also runs the suites of plugins that have threads of their own.
 THREADED_PLUGIN_TESTS := ^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests|^RaftKeyValueTests.(StoreCheckpoint|CorruptFile)Tests
 FRESH = $(if $(SEEDS),--count $(SEEDS)) $(if $(FROM),--from $(FROM))
@@ -122,14 +122,14 @@ simulations:
 
 # The suites of sockets, clients, storage and threads, under a sanitizer. Leaks are not looked for: that needs rights that
 # a container does not give.
-sanitize-thread: ## More tests: look for data races in sockets, clients, storage and the gateway for etcd's API
+sanitize-thread: ## More tests: look for data races in the core, sockets, clients, storage and the gateway for etcd's API
 sanitize-address: ## More tests: look for memory errors in sockets, clients and storage
 sanitize-thread sanitize-address: sanitize-%: build-%
 	@SWIFT_RAFT_SLOW=1 ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$*/debug \
 		'^Raft(Client|ctl|Platform)Tests|$(SERVER_TESTS)' \
 		'^(?!Raft(Client|ctl|Platform|Service|Etcd|KeyValue)Tests)|$(THREADED_PLUGIN_TESTS)'
 
-build-thread: SANITIZED_TESTS += RaftEtcdTests RaftKeyValueTests
+build-thread: SANITIZED_TESTS += RaftEtcdTests RaftKeyValueTests $(notdir $(wildcard Tests/Consensus/Core*Tests))
 build-thread: MORE_TRAITS := ,Etcd
 build-thread build-address: build-%: deps
 	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \
