@@ -207,7 +207,8 @@ build-tools:
 	@scripts/show-progress.sh 'Building raft-check and raft-bench' bash -c \
 		'for program in raft-check raft-bench; do $(SWIFT) build -c release --traits default --product $$program || exit; done'
 
-# Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.
+# Prints the standard table: an embedded node beside etcd's Raft library, for which it installs Go.
+# TABLE=durable is for real processes and disks: many minutes.
 # TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes.
 # TABLE=keyvalue is for the key-value store, TABLE=sql for replicated SQLite. ROWS chooses among their rows.
 # The row round-trips of TABLE=sql is a script, which also installs and measures dqlite and PostgreSQL.
@@ -216,9 +217,11 @@ bench: TABLE := standard
 bench: TRAITS = $(if $(filter sql modules,$(TABLE)),--traits default$(comma)SQLite)
 bench: ROUND_TRIPS = $(if $(filter sql,$(TABLE)),$(filter round-trips,$(or $(ROWS),round-trips)))
 bench: OTHER_ROWS = $(filter-out $(ROUND_TRIPS),$(ROWS))
-bench: BENCH = .build/release/raft-bench --table $(TABLE)
+bench: PEER = $(if $(filter standard,$(TABLE)),.build/release/measure-etcd-raft)
+bench: BENCH = .build/release/raft-bench --table $(TABLE) $(if $(PEER),--peer $(PEER))
 bench: deps ## Speed: measure throughput and latency; TABLE=NAME chooses another table
-	@for program in raftd raft-bench $(if $(ROUND_TRIPS),raftctl); do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done
+	@for program in $(if $(PEER),,raftd) raft-bench $(if $(ROUND_TRIPS),raftctl); do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done
+	@$(if $(PEER),scripts/build-etcd-raft.sh $(PEER))
 	@$(if $(ROUND_TRIPS),BINARIES=.build/release Tests/EndToEnd/sqlite/measure-round-trips.py)
 	@$(if $(ROWS),$(if $(OTHER_ROWS),$(BENCH) --rows $(OTHER_ROWS)),$(BENCH))
 
