@@ -18,7 +18,7 @@ mkdir -p .build
 # Lines that are not checked become empty, so that the others keep their numbers.
 awk -v paths="^(${PATHS:-.*})\$" '{ print (!/^#/ && $1 ~ paths ? $0 : "") }' "$budget" >"$work/recorded"
 has_path() { grep -qE "^($1) " "$work/recorded"; }
-has_path '.*' || { echo "PATHS=$PATHS matches no path of $budget: use a list such as 'inline|queued'" >&2; exit 64; }
+has_path '.*' || { echo "PATHS=$PATHS matches no path of $budget: use a list such as 'default|queued'" >&2; exit 64; }
 # Both programs get the same traits, so that they share their modules.
 traits=default
 if [ -n "${RAFTD:-}" ]; then
@@ -27,12 +27,13 @@ elif has_path 'put|read'; then
     traits=default,Etcd
     build raftd "${1:-.build}" $traits raftd
 fi
-if has_path 'inline|queued|served'; then build bench "${1:-.build}" $traits; fi
+if has_path 'default|codable|queued|served'; then build bench "${1:-.build}" $traits; fi
 
 for row in $(awk 'NF && !seen[$1, $2]++ { print $1 "." $2 }' "$work/recorded"); do
     path=${row%.*} batch=${row#*.}
     case $path in
-        inline) measure bench "$batch" ;;
+        default) measure bench "$batch" ;;
+        codable) measure bench "$batch" --codable ;;
         queued) measure bench "$batch" --queued ;;
         served)
             served=(--served --storage lmdb --transport unix --size 256 --trace-sink raftd)
@@ -54,7 +55,7 @@ awk -v budget="$budget" '
     !(($1, $2, $3) in count) { failures = failures "FAILED: " budget ":" FNR ": unknown path or cost\n"; next }
     {
         cost = count[$1, $2, $3]
-        margin = $4 * ($1 ~ /^(inline|queued)$/ ? 0.03 : 0.25)
+        margin = $4 * ($1 ~ /^(default|codable|queued)$/ ? 0.03 : 0.25)
         # Startup and shutdown differ by a few calls between two runs, which shows in a count near zero.
         if (margin < 0.1) margin = 0.1
         printf "| %s | %s | %s | %s | %s | %s |\n", $1, $2, $3, cost, $4, $4 + margin

@@ -1,5 +1,5 @@
 // Measures etcd's Raft library as `raft-bench --level inprocess --storage memory` measures swift-raft, and prints one
-// line of JSON with the same keys. The part `embedded` of measure-performance.sh builds and runs it.
+// line of JSON with the same keys. build-etcd-raft.sh builds it, and `raft-bench --table --peer` runs it.
 //
 // The library is only the algorithm, so this file adds the least that a caller needs to wait for its command. Like
 // swift-raft on a MemoryNetwork, it runs three nodes on one thread at a time, passes messages as values, and appends
@@ -164,7 +164,6 @@ func main() {
 	clients := flag.Int("clients", 1, "the number of callers, each with one command in flight")
 	size := flag.Int("size", 16, "the size of a command in bytes")
 	duration := flag.Duration("duration", 2*time.Second, "the measured time, after a warm-up of one fifth of it")
-	system := flag.String("system", "etcd/raft", "the name of the library in the result")
 	flag.Parse()
 
 	c := newCluster(*clients)
@@ -195,7 +194,6 @@ func main() {
 	}
 	sort.Slice(latencies, func(a, b int) bool { return latencies[a] < latencies[b] })
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
-		"system": *system, "storage": "memory", "clients": *clients,
 		"ops_s": float64(count) / duration.Seconds(), "cpu_us": microseconds(cpu) / float64(count),
 		"p50_us": microseconds(latencies[count/2]), "p99_us": microseconds(latencies[count*99/100]),
 	}))

@@ -7,7 +7,7 @@
 # DIRECTORY is on the disk to measure. By default all parts are measured. The page Performance shows the parts
 # `embedded`, `chart`, `comparison`, `tradeoffs` and `steady`.
 #
-#   embedded       Raft.propose in memory and with LMDB, beside etcd's Raft library; 3 minutes, and needs no raftd
+#   embedded       an embedded node with default settings, beside etcd's Raft library; 6 minutes, and needs no raftd
 #   chart          writes of raftd and etcd in turn, in runs of 10 s; 7 minutes
 #   comparison     reads, watches, failover and more loads beside etcd, in short runs; 6 minutes
 #   tradeoffs      an idle cluster, the CPU time of a put, and failover with equal timers, beside etcd; 15 minutes
@@ -95,21 +95,11 @@ measure_loads() {
     } >"$results/recoveries.json"
 }
 
-# The libraries alternate, so that a slow phase of the host affects both.
 measure_embedded() {
-    command -v go >/dev/null || scripts/install-packages.sh golang-go >&2
-    [ -d /usr/share/gocode/src/go.etcd.io/etcd/raft ] || scripts/install-packages.sh golang-etcd-server-dev >&2
-    GO111MODULE=off GOPATH=/usr/share/gocode go build -o "$results/measure-etcd-raft" scripts/measure-etcd-raft.go
-    release=$(dpkg-query --show --showformat '${source:Upstream-Version}' golang-etcd-server-dev)
-    for _ in $(seq "$RUNS"); do
-        for clients in 1 64 1024; do
-            "$results/measure-etcd-raft" -system "etcd/raft $release" -size 16 -clients $clients -duration "${DURATION}s"
-            for storage in memory lmdb; do
-                bench --level inprocess --transport memory --storage $storage --size 16 --clients $clients
-            done
-        done
-    done >"$results/embedded.json"
-    echo "Measured on $(date +%F), commit $(git rev-parse --short HEAD || echo unknown): medians of $RUNS runs of $DURATION s." \
+    peer=$(scripts/build-etcd-raft.sh "$results/measure-etcd-raft")
+    "$binaries/raft-bench" --table standard --peer "$results/measure-etcd-raft" --runs "$RUNS" --duration "$DURATION" \
+        >"$results/embedded.md"
+    echo "Measured on $(date +%F), commit $(git rev-parse --short HEAD || echo unknown), beside $peer: medians of $RUNS runs of $DURATION s." \
         "The host has $(nproc) cores, and $file_system on its disk." >"$results/embedded.txt"
 }
 

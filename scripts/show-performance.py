@@ -76,16 +76,7 @@ def show_calls(part, client, workload):
 
 def show_embedded():
     describe_host("embedded")
-    groups = {}
-    for line in read("embedded"):
-        groups.setdefault((line["storage"] == "lmdb", line["clients"], line.get("system", "swift-raft")), []).append(line)
-    rows = []
-    for (is_durable, clients, system), runs in sorted(groups.items()):
-        errors = sum(line.get("errors", 0) for line in runs)
-        p50, p99, cpu = (number(median(line[key] for line in runs)) for key in ("p50_us", "p99_us", "cpu_us"))
-        rows.append(["LMDB" if is_durable else "memory", f"{clients:,}", system,
-                     spread(runs) + (f", and {errors:,} errors" if errors else ""), f"{p50} / {p99}", cpu])
-    table("Writes in one process", ["storage", "callers", "library", "writes/s", "latency in µs", "CPU time in µs"], rows)
+    text.append("### Calls in one process\n\n" + (results / "embedded.md").read_text())
 
 
 def show_chart():
@@ -285,7 +276,7 @@ def show_measurements():
 
 
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
-parts = [part for part in (("embedded", "embedded.json", show_embedded),
+parts = [part for part in (("embedded", "embedded.md", show_embedded),
                            ("chart", "chart.json", show_chart),
                            ("comparison", "comparison.json", show_comparison),
                            ("tradeoffs", "tradeoffs.json", show_tradeoffs),

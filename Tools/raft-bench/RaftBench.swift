@@ -50,16 +50,16 @@ struct RaftBench: AsyncParsableCommand {
     @Option(
         help: """
             The number of operations, instead of a duration. There is no warm-up, and the clock of the nodes is \
-            stopped, so that a profiler can count them.
+            stopped, so that a profiler can count them. Nodes in memory run all their queues on one thread.
             """)
     var operations: Int?
     @Option(help: "The number of commands that a client proposes in one call. Needs --operations.")
     var batch = 1
-    @Flag(
-        help: """
-            Gives storage and the state machine queues of their own, as most programs do, but runs all queues on one \
-            thread, so that a profiler counts the same in each run. Needs --operations.
-            """)
+    @Option(help: "What clients call, with --level inprocess: leader, follower, or client for a RaftClient.")
+    var target = LoadTarget.leader
+    @Flag(help: "Proposes a Codable enum with a string instead of --size bytes, with --level inprocess.")
+    var codable = false
+    @Flag(help: "Lets storage in memory commit in jobs of its own, as storage on disk does. Needs --operations.")
     var queued = false
     @Flag(
         help: """
@@ -82,17 +82,21 @@ struct RaftBench: AsyncParsableCommand {
     @Option(
         defaultAsFlag: TableKind.standard,
         help: """
-            Runs several benchmarks and prints a table in Markdown: standard; durable for loads and recoveries of \
+            Runs several benchmarks and prints a table in Markdown: standard for nodes in this process with default \
+            settings, whose runs alternate, so that it appears at the end; durable for loads and recoveries of \
             three processes with storage on disk; large for the goals of throughput and tail latency with a \
             large state; growth for the cost of more keys, larger values and more nodes; keyvalue for the time \
             and memory of ranges, watches, compaction and leases; sql for the goals of replicated SQLite; or modules \
             for the storages and transports, with TLS if --certificates is given. The last two need the trait SQLite.
             """)
     var table: TableKind?
+    @Option(help: "The program from scripts/build-etcd-raft.sh, with which --table standard compares its rates.")
+    var peer: String?
     @Option(
         parsing: .upToNextOption,
         help: """
-            The rows to measure. Default: all. Table large: \(names(LargeTable.Row.self)). Table growth: \
+            The rows to measure. Default: all. Table standard: \(names(StandardTable.Row.self)). \
+            Table large: \(names(LargeTable.Row.self)). Table growth: \
             \(names(GrowthTable.Row.self)). Table keyvalue: \(names(KeyValueTable.Row.self)); puts runs three loads \
             of --duration, by default 60s. Table sql: one-client, queries, large, join.
             """)
@@ -165,6 +169,7 @@ struct RaftBench: AsyncParsableCommand {
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
         try require((1...10_000).contains(runs ?? 1), "--runs must be between 1 and 10000")
         try require(database == nil || table == .sql, "--database needs --table sql")
+        try require(peer == nil || table == .standard, "--peer needs --table standard")
         let printer = Printer(format: output, file: save)
         // A wrong path must not cost the first measurement.
         try printer.append("")
@@ -182,8 +187,8 @@ struct RaftBench: AsyncParsableCommand {
             level: level, nodes: nodes, storage: storage, transport: transport, certificates: certificates,
             clients: clients, size: size ?? 16, keys: keys ?? 10_000, readRatio: readRatio, duration: duration ?? 5,
             snapshots: snapshots ?? 0,
-            operations: operations, rate: rate, batch: batch, isQueued: queued, isServed: served,
-            tracing: TraceParameters(sink: sink, level: traceLevel ?? .info))
+            operations: operations, rate: rate, batch: batch, target: target, isCodable: codable, isQueued: queued,
+            isServed: served, tracing: TraceParameters(sink: sink, level: traceLevel ?? .info))
         if let scenario {
             let result = try await runner.run(
                 Scenario(
@@ -195,15 +200,18 @@ struct RaftBench: AsyncParsableCommand {
     }
 
     private func run(_ table: TableKind, printer: Printer) async throws {
-        let isFixed = table == .standard || table == .durable || table == .modules
+        let isFixed = table == .durable || table == .modules
         try require(!isFixed || (rows.isEmpty && keys == nil), "--table \(table) takes neither --rows nor --keys")
-        try require(runs == nil || (table != .standard && table != .keyvalue), "--table \(table) takes no --runs")
+        try require(runs == nil || table != .keyvalue, "--table \(table) takes no --runs")
         try require(keys == nil || table != .sql, "--table sql takes no --keys: use --database")
+        try require(keys == nil || table != .standard, "--table standard takes no --keys")
         try require(snapshots == nil || table == .large, "--table \(table) takes no --snapshots")
         let loads = BenchTable(printer: printer)
         let runs = runs ?? 5
         switch table {
-        case .standard: try await loads.runStandard(duration: duration ?? 3)
+        case .standard:
+            try await StandardTable(runs: runs, duration: duration ?? 1, peer: peer.map(PeerProgram.init))
+                .run(StandardTable.Row.named(rows), printer: printer)
         case .durable: try await loads.runDurable(duration: duration ?? 3, runs: runs)
         case .modules:
             try await loads.runModules(duration: duration ?? 2, runs: self.runs ?? 1, certificates: certificates)

@@ -38,6 +38,17 @@ struct OptionTests {
         }
     }
 
+    @Test("A follower or a client is the target only where it exists")
+    func target() throws {
+        try BenchParameters(target: .follower).validate()
+        try BenchParameters(transport: .unix, target: .client).validate()
+        #expect(throws: BenchError.self) { try BenchParameters(nodes: 1, target: .follower).validate() }
+        #expect(throws: BenchError.self) { try BenchParameters(target: .client).validate() }
+        #expect(throws: BenchError.self) {
+            try BenchParameters(level: .processes, transport: .unix, target: .follower).validate()
+        }
+    }
+
     @Test("Certificates need TCP")
     func certificates() throws {
         try BenchParameters(transport: .tcp, certificates: "certificates").validate()

@@ -6,6 +6,8 @@ enum Level: String, CaseIterable, ExpressibleByArgument, Sendable { case inproce
 enum StorageKind: String, CaseIterable, ExpressibleByArgument, Sendable { case memory, lmdb, sqlite }
 /// The transport between the nodes.
 enum TransportKind: String, CaseIterable, ExpressibleByArgument, Sendable { case memory, unix, tcp, websocket }
+/// The receiver of the calls in one process: a node, or a `RaftClient` that is connected to the leader.
+enum LoadTarget: String, CaseIterable, ExpressibleByArgument, Sendable { case leader, follower, client }
 /// The benchmarks of a table.
 enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case standard, durable, large, growth, keyvalue, sql, modules
@@ -39,7 +41,10 @@ struct BenchParameters: Hashable, Sendable {
     var rate: Double?
     /// The number of commands that a client proposes in one call.
     var batch = 1
-    /// Whether storage in memory and the state machine run as jobs of their own, and not on the driver's event loop.
+    var target = LoadTarget.leader
+    /// Whether the command is a `Codable` enum, and not `size` bytes with a codec of their own.
+    var isCodable = false
+    /// Whether storage in memory commits in jobs of its own, as storage on disk does.
     var isQueued = false
     /// Whether the operations are puts of a remote client to the key-value store.
     var isServed = false
@@ -80,6 +85,13 @@ struct BenchParameters: Hashable, Sendable {
             try require(level == .processes, "--rate needs --level processes")
             try require((1...10_000_000).contains(rate), "--rate must be between 1 and 10000000 operations a second")
         }
+        try require(
+            (target == .leader && !isCodable) || (level == .inprocess && !isServed),
+            "--target and --codable need --level inprocess, and cannot be used with --served")
+        try require(target != .follower || nodes > 1, "--target follower needs at least two nodes")
+        try require(
+            target != .client || (transport != .memory && readRatio == 0 && operations == nil),
+            "--target client needs --transport unix or tcp, and cannot be used with --read-ratio or --operations")
         try require((1...4096).contains(batch), "--batch must be between 1 and 4096")
         try require(
             batch == 1 || (operations != nil && readRatio == 0),

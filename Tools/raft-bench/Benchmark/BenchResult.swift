@@ -31,9 +31,11 @@ struct BenchResult: Sendable {
             "level": parameters.level.rawValue, "storage": parameters.storage.rawValue,
             "transport": parameters.transportName, "trace_sink": parameters.tracing.sink.rawValue,
             "trace_level": parameters.tracing.level.name, "first_error": measurement.firstError,
+            "target": parameters.target.rawValue,
         ]
         let counts: [String: Int?] = [
-            "nodes": parameters.nodes, "clients": parameters.clients, "size": parameters.size,
+            "nodes": parameters.nodes, "clients": parameters.clients,
+            "size": parameters.isCodable ? nil : parameters.size,
             "batch": parameters.batch, "operations": Int(measurement.latency.count), "errors": measurement.errors,
             "rss_bytes": usage.residentBytes.map { Int($0) }, "fsyncs": usage.disk.map { Int($0.flushes) },
             "keys": parameters.level == .processes ? parameters.keys : nil,
@@ -55,9 +57,11 @@ struct BenchResult: Sendable {
         let planned = parameters.rate.map { " of \($0.grouped)/s" } ?? ""
         let latency = zip(["median", "99 %", "99.9 %", "longest"], latencies).map { "\($0) \($1.grouped) µs" }
         let keys = parameters.level == .processes ? "\(Double(parameters.keys).grouped) keys, " : ""
+        let target = parameters.target == .leader ? "" : ", target \(parameters.target)"
+        let command = parameters.isCodable ? "a Codable enum" : "\(parameters.size) bytes"
         var lines = [
             "\(parameters.level.rawValue), \(parameters.nodes) nodes, storage \(parameters.storage.rawValue), "
-                + "transport \(parameters.transportName), \(parameters.clients) clients, \(parameters.size) bytes, "
+                + "transport \(parameters.transportName), \(parameters.clients) clients\(target), \(command), "
                 + "\(keys)reads \(parameters.readRatio), \(measurement.seconds.tenths) s, "
                 + "tracing \(parameters.tracing)",
             "  operations  \(measurement.operationsPerSecond.grouped)/s\(planned), errors \(measurement.errors)"

@@ -11,10 +11,8 @@ struct BenchRunner: Sendable {
 
     private func runInProcess(_ parameters: BenchParameters) async throws -> Measurement {
         if parameters.isServed { return try await ServedLoad(parameters: parameters).run() }
-        let makeMachine = { (_: String) in CountingMachine(isInline: !parameters.isQueued) }
-        return try await InProcessCluster.running(makeMachine, with: parameters) {
-            try await InProcessLoad(parameters: parameters, node: $0).run(in: $1)
-        }
+        if parameters.isCodable { return try await InProcessLoad<CodableMachine>.measure(parameters) }
+        return try await InProcessLoad<CountingMachine>.measure(parameters)
     }
 
     /// Starts a cluster and repeats a scenario on it.

@@ -1,6 +1,8 @@
+import RaftClient
 import RaftCore
 import RaftMembership
 import RaftMemory
+import RaftService
 import RaftStorageLMDB
 import RaftStorageSQLite
 import RaftTransportUnix
@@ -11,7 +13,7 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
 
     let nodes: [Node]
 
-    /// Runs `body` with the leader of a new cluster.
+    /// Runs `body` with the leader of a new cluster, or with a follower if that is the target.
     /// - Parameter makeMachine: Returns the state machine of the node with this data directory.
     static func running<Value>(
         _ makeMachine: (String) -> Machine, with parameters: BenchParameters,
@@ -27,11 +29,30 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
         }
         let cluster = try await withTimers { try await start(makeMachine, parameters, clock: clock, in: directory) }
         do {
-            let value = try await body(try await withTimers(cluster.leader), directory)
+            let leader = try await withTimers(cluster.leader)
+            let follower = parameters.target == .follower ? cluster.nodes.first { $0 !== leader } : nil
+            let value = try await body(follower ?? leader, directory)
             await withTimers(cluster.shutdown)
             return value
         } catch {
             await withTimers(cluster.shutdown)
+            throw error
+        }
+    }
+
+    /// Runs `body` with the address at which `node` serves remote clients meanwhile.
+    static func serving<Value>(
+        _ node: Node, in directory: WorkDirectory, _ body: (RaftAddress) async throws -> Value
+    ) async throws -> Value {
+        let server = RaftService(node).clients
+        let address = try RaftAddress("unix:\(directory.path)/client.sock")
+        try await server.start(listening: [address])
+        do {
+            let value = try await body(address)
+            await server.shutdown()
+            return value
+        } catch {
+            await server.shutdown()
             throw error
         }
     }
@@ -78,7 +99,8 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
                     parameters.transport == .memory
                     ? .memory("\(number)", on: network) : .unix(listeningOn: [address], options: options)
                 if let clock {
-                    transport = RepeatableEnvironment.wrap(transport, clock: clock, hasOneThread: parameters.isQueued)
+                    let isInMemory = parameters.storage == .memory && parameters.transport == .memory
+                    transport = RepeatableEnvironment.wrap(transport, clock: clock, hasOneThread: isInMemory)
                 }
                 nodes.append(
                     try await Raft.start(

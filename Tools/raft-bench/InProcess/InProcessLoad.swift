@@ -1,14 +1,37 @@
+import RaftClient
 import RaftCore
 import RaftPlatform
 import Synchronization
 
-/// The clients of a cluster in this process. Each is a task that sends one operation at a time to the leader.
-struct InProcessLoad: Sendable {
+/// The clients of a cluster in this process. Each is a task that sends one operation at a time.
+struct InProcessLoad<Machine: BenchMachine>: Sendable {
     let parameters: BenchParameters
-    let node: Raft<CountingMachine>
+    let node: Raft<Machine>
+    /// The sessions through which commands reach `node`; none if the clients call it directly.
+    var sessions: [any Replicated<Machine>] = []
+
+    /// The number of clients that share a session, which rejects commands when too many are in flight.
+    private static var clientsPerSession: Int { 64 }
+
+    /// Starts a cluster, and measures the clients on it.
+    static func measure(_ parameters: BenchParameters) async throws -> Measurement {
+        try await InProcessCluster.running({ _ in Machine() }, with: parameters) { node, directory in
+            guard parameters.target == .client else {
+                return try await Self(parameters: parameters, node: node).run(in: directory)
+            }
+            return try await InProcessCluster.serving(node, in: directory) { address in
+                let client = RaftClient(endpoints: [address])
+                let sessions: [any Replicated<Machine>] =
+                    stride(from: 0, to: parameters.clients, by: clientsPerSession).map { _ in
+                        client.machine(Machine.self)
+                    }
+                return try await Self(parameters: parameters, node: node, sessions: sessions).run(in: directory)
+            }
+        }
+    }
 
     /// Runs the clients and returns the measurement.
-    func run(in directory: WorkDirectory) async throws -> Measurement {
+    private func run(in directory: WorkDirectory) async throws -> Measurement {
         if let operations = parameters.operations { return try await run(operations: operations) }
         let schedule = Schedule(seconds: parameters.duration)
         let histograms = (0..<min(parameters.clients, 64)).map { _ in LatencyHistogram() }
@@ -49,21 +72,30 @@ struct InProcessLoad: Sendable {
             usage: usage)
     }
 
+    @inline(__always)
+    private func perform(_ command: Machine.Command, of client: Int, isRead: Bool) async throws {
+        if isRead {
+            _ = try await node.read { $0.count }
+        } else if sessions.isEmpty {
+            _ = try await node.propose(command)
+        } else {
+            _ = try await sessions[client / Self.clientsPerSession].propose(command)
+        }
+    }
+
     /// Runs a number of operations of a client.
     private func drive(_ client: Int, operations: Int, histogram: LatencyHistogram) async throws {
         var choice = OperationChoice(seed: UInt64(client), readRatio: parameters.readRatio)
-        let command = CountingMachine.Command(amount: UInt64(client), size: parameters.size)
+        let command = Machine.command(of: client, size: parameters.size)
         var start = MonotonicClock.nanoseconds()
         var left = operations
         while left > 0 {
             let count = min(left, parameters.batch)
             if count > 1 {
-                let commands = [CountingMachine.Command](repeating: command, count: count)
+                let commands = [Machine.Command](repeating: command, count: count)
                 for outcome in try await node.propose(batch: commands) { _ = try outcome.get() }
-            } else if choice.nextIsRead() {
-                _ = try await node.read { $0.count }
             } else {
-                _ = try await node.propose(command)
+                try await perform(command, of: client, isRead: choice.nextIsRead())
             }
             let end = MonotonicClock.nanoseconds()
             for _ in 0..<count { histogram.record(end - start) }
@@ -77,15 +109,11 @@ struct InProcessLoad: Sendable {
         _ client: Int, until schedule: Schedule, histogram: LatencyHistogram, errors: Failures
     ) async {
         var choice = OperationChoice(seed: UInt64(client), readRatio: parameters.readRatio)
-        let command = CountingMachine.Command(amount: UInt64(client), size: parameters.size)
+        let command = Machine.command(of: client, size: parameters.size)
         var start = MonotonicClock.nanoseconds()
         while start < schedule.end {
             do {
-                if choice.nextIsRead() {
-                    _ = try await node.read { $0.count }
-                } else {
-                    _ = try await node.propose(command)
-                }
+                try await perform(command, of: client, isRead: choice.nextIsRead())
                 let end = MonotonicClock.nanoseconds()
                 if schedule.counts(end) { histogram.record(end - start) }
                 start = end

@@ -1,6 +1,6 @@
+import RaftClient
 import RaftCore
 import RaftKeyValue
-import RaftService
 
 /// Puts that take the path of `raftd`, from a client's socket to the disks, in one process that a profiler can count.
 struct ServedLoad: Sendable {
@@ -9,17 +9,7 @@ struct ServedLoad: Sendable {
     /// Runs the operations. Throws if one fails.
     func run() async throws -> Measurement {
         try await InProcessCluster.running(makeStore, with: parameters) { leader, directory in
-            let server = RaftService(leader).clients
-            let address = try RaftAddress("unix:\(directory.path)/client.sock")
-            try await server.start(listening: [address])
-            do {
-                let measurement = try await measure(at: address)
-                await server.shutdown()
-                return measurement
-            } catch {
-                await server.shutdown()
-                throw error
-            }
+            try await InProcessCluster.serving(leader, in: directory, measure)
         }
     }
 

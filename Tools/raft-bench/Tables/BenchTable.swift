@@ -4,21 +4,6 @@ import RaftTracing
 struct BenchTable: Sendable {
     var printer: Printer
 
-    /// Runs the standard benchmarks, for comparisons between releases.
-    func runStandard(duration: Double) async throws {
-        showHead()
-        for clients in [1, 16, 64, 256, 1024, 4096] {
-            try await showRow(BenchParameters(clients: clients, size: 16, duration: duration))
-        }
-        for readRatio in [0.0, 1] {
-            for clients in [1, 16, 64, 256, 1024] {
-                var load = Self.durable(clients: clients, duration: duration)
-                load.readRatio = readRatio
-                try await showRow(load)
-            }
-        }
-    }
-
     /// Runs loads and recoveries of a cluster as operators run it. Each is the median of several runs.
     ///
     /// It takes minutes, and some gigabytes of memory and disk for the last recovery.
@@ -100,7 +85,7 @@ struct BenchTable: Sendable {
 
     /// Runs a benchmark, prints the run with the median throughput, and returns this throughput.
     @discardableResult
-    private func showRow(_ parameters: BenchParameters, runs: Int = 1) async throws -> Double {
+    private func showRow(_ parameters: BenchParameters, runs: Int) async throws -> Double {
         let result = Self.median(of: try await repeated(runs) { try await BenchRunner().run(parameters) })
         try printer.show(Self.row(result), result.json)
         return result.measurement.operationsPerSecond

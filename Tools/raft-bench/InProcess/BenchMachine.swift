@@ -1,10 +1,34 @@
 import RaftCore
 import RaftMembership
 
-/// A state machine that does almost no work, so that a benchmark measures everything else.
-///
-/// It counts the commands and adds up their numbers.
-struct CountingMachine: StateMachine, Codable {
+/// A state machine that does almost no work, so that a benchmark measures everything else. It counts the commands.
+protocol BenchMachine: StateMachine where Output == UInt64, Reader == Self {
+    init()
+    var count: UInt64 { get }
+
+    /// Returns the command that a client proposes.
+    static func command(of client: Int, size: Int) -> Command
+}
+
+/// A state machine with commands as most users write them: a `Codable` enum with a string.
+struct CodableMachine: BenchMachine, Codable {
+    enum Command: Codable, Sendable {
+        case put(key: String, value: Int)
+        case delete(key: String)
+    }
+
+    private(set) var count: UInt64 = 0
+
+    static func command(of client: Int, size: Int) -> Command { .put(key: "key-\(client)", value: 1000) }
+
+    mutating func apply(_ command: Command, at entry: EntryPosition) -> UInt64 {
+        count += 1
+        return count
+    }
+}
+
+/// A state machine with a codec of its own, which adds up the numbers of its commands.
+struct CountingMachine: BenchMachine, Codable {
     /// A number that is encoded with `size` bytes.
     struct Command: Sendable {
         var amount: UInt64
@@ -14,9 +38,7 @@ struct CountingMachine: StateMachine, Codable {
     private(set) var count: UInt64 = 0
     private(set) var total: UInt64 = 0
 
-    let isInline: Bool
-
-    init(isInline: Bool) { self.isInline = isInline }
+    static func command(of client: Int, size: Int) -> Command { Command(amount: UInt64(client), size: size) }
 
     mutating func apply(_ command: Command, at entry: EntryPosition) -> UInt64 {
         total &+= command.amount
