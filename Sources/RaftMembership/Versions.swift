@@ -21,6 +21,9 @@ package struct Versions: Hashable, Codable, Sendable {
     /// Whether leaders put keys for random values into the log, which begins with feature level 2 (rule C23).
     package var hasRandomKeys: Bool { features >= 2 }
 
+    /// Whether leaders record the fingerprint of their library, which begins with feature level 2 (rule C17).
+    package var hasLibraryFingerprints: Bool { features >= 2 }
+
     /// Returns whether a release with these versions can take part in a cluster that uses `other`.
     package func includes(_ other: Versions) -> Bool { machine >= other.machine && features >= other.features }
 

@@ -182,8 +182,9 @@ public struct RaftArchive: Sendable {
 
     /// Applies entries to the state at `start`.
     /// - Throws: `WorkingCopy.Halt` at the first entry that is lost or cannot be applied.
-    func apply(after start: LogIndex, through target: LogIndex, to work: WorkingCopy, requiring library: String?) throws
-    {
+    func apply(
+        after start: LogIndex, through target: LogIndex, to work: WorkingCopy, requiring release: StateMachineRelease?
+    ) throws {
         let reader = folder.records(after: start)
         while reader.position < target {
             let next = reader.position.next
@@ -193,7 +194,7 @@ public struct RaftArchive: Sendable {
                 let cause = StorageError(.missing, "\(folder.path) has no entries after \(next.previous)")
                 throw WorkingCopy.Halt(at: next, because: cause)
             }
-            try work.apply(record.entries.prefix(through: min(target, record.lastIndex)), requiring: library)
+            try work.apply(record.entries.prefix(through: min(target, record.lastIndex)), requiring: release)
         }
     }
 }

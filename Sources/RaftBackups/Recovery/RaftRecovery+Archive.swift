@@ -188,7 +188,7 @@ extension RaftRecovery {
                 backup.snapshot, from: backup.body, into: machine, as: .random(addresses), after: end, crashes: crashes
             ) { work in
                 try work.skip(archive.skippedEntries())
-                try archive.apply(after: start, through: point.index, to: work, requiring: release.library)
+                try archive.apply(after: start, through: point.index, to: work, requiring: release)
                 // Only now is it known that the state before the doubt can be reached.
                 if let doubt = point.doubt { throw WorkingCopy.Halt(at: point.index.next, because: doubt) }
                 digest = try work.digest()

@@ -28,6 +28,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case growBeyondSmallestDisk
     case runPromisedEntry, skipUncommitted, keepSkippedEffects, resumeHalfApplied, runRetryOfSkipped
     case applyWithOtherLibrary, applyDuringSwitch, switchWithoutSync, neverEndSwitch
+    case applyWithOtherBuild, raiseBeforeSwitchIsApplied
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
     case readInQuarantine, answerInQuarantine, sendQuarantinedState, countCopyAsVoice, forgetCopy, repairHeldState
     case replaceUndecidedState, ignoreBegunTransfers, repairUnsavedState, catchUpUnsavedState

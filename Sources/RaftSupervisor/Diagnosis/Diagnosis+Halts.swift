@@ -80,6 +80,11 @@ extension Diagnosis {
             command: "raftctl switch-library --cancel")
     }
 
+    /// Returns whether the library of a member has another fingerprint than the cluster has recorded (rule C17).
+    private func hasOtherBuild(_ status: RaftStatus) -> Bool {
+        latest.libraryFingerprintInUse != nil && latest.libraryFingerprintInUse != status.libraryFingerprint
+    }
+
     /// Returns the advice for the halt of one member, and whether it ends with a restart.
     func remedy(for halt: RaftStatus.Halt, of status: RaftStatus) -> (advice: String, needsRestart: Bool) {
         if halt.isTemporary { return ("remove the cause; the state machine then resumes by itself", false) }
@@ -103,6 +108,12 @@ extension Diagnosis {
             return (advice, true)
         }
         if halt.cause == .library, let needed = latest.nextLibrary ?? latest.libraryInUse {
+            if status.library == latest.libraryInUse, latest.nextLibrary == nil, hasOtherBuild(status) {
+                let advice =
+                    "restart the node with the build of \(needed) that the cluster uses, and keep its data. The same "
+                    + "package can give other results on another architecture"
+                return (advice, true)
+            }
             guard status.library != needed else { return ("wait: it gets a snapshot from a healthy leader", false) }
             let advice =
                 "restart the node with a program that has \(needed), and keep its data. The cluster changes its "

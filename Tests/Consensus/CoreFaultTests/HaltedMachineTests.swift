@@ -214,6 +214,39 @@ struct HaltedMachineTests {
         #expect(policy.switchToComplete(&leader.engine) == nil)
     }
 
+    @Test("A leader records its fingerprint once, from feature level 2 on, and again after a switch (C17, L13)")
+    func recordsFingerprint() throws {
+        var policy = LibraryPolicy(own: "New", fingerprint: 7, use: LibraryUse(used: "Old", next: "New", since: 2))
+        var early = try TestEngine.leader(with: [2, 3])
+        #expect(policy.fingerprintChange(&early.engine) == nil)
+        var membership = TestEngine.three
+        membership.versions.features = 2
+        var leader = try TestEngine.leader(1, membership, with: [2, 3], versions: membership.versions)
+        #expect(policy.fingerprintChange(&leader.engine) == .fingerprint(7, of: "New"))
+        policy.recordFingerprint(in: leader.engine.term)
+        #expect(policy.fingerprintChange(&leader.engine) == nil)
+        policy.recordCompletion(of: 2, in: leader.engine.term)
+        #expect(policy.fingerprintChange(&leader.engine) == .fingerprint(7, of: "New"))
+        policy.use = LibraryUse(used: "New", since: 3, fingerprint: 8)
+        #expect(policy.fingerprintChange(&leader.engine) == nil)
+    }
+
+    @Test("Only the first fingerprint of the library in use counts, and it lasts until a switch is complete (C17)")
+    func fingerprintOfUse() throws {
+        let steps: [(change: LibraryChange, fingerprint: UInt64?)] = [
+            (.first("L 1"), nil), (.fingerprint(6, of: "L 2"), nil), (.fingerprint(7, of: "L 1"), 7),
+            (.fingerprint(8, of: "L 1"), 7), (.begin("L 2"), 7), (.cancel, 7), (.begin("L 2"), 7), (.end(7), nil),
+        ]
+        var table = SessionTable()
+        for (index, step) in zip(UInt64(1)..., steps) {
+            let command = ControlCommand.library(step.change)
+            #expect(try command.encode().withUnsafeBytes { try ControlCommand($0) } == command)
+            table.library = try step.change.applied(to: table.library, at: LogIndex(index))
+            #expect(table.library?.fingerprint == step.fingerprint, "entry \(index)")
+            #expect(try SessionTable(record: table.encode()).library == table.library)
+        }
+    }
+
     @Test(
         "A leader with a library raises the version only if it knows that the cluster uses that library (C10, C17)",
         arguments: [

@@ -52,6 +52,27 @@ struct VersionsTests {
         expectRaiseWaitsForApply(on: &leader)
     }
 
+    #if TestBuild
+    @Test("A leader that raises the version before it applies a switch is noticed (C17)", arguments: [false, true])
+    func caughtUnappliedSwitch(isOwnEntry: Bool) throws {
+        try check((.raiseBeforeSwitchIsApplied, { try Self.versionBeforeApply(isOwnEntry: isOwnEntry, $0) == 1 }))
+    }
+
+    private static func versionBeforeApply(isOwnEntry: Bool, _ options: RaftOptions) throws -> Int {
+        var leader = try Self.leader(met: [2], options: options)
+        leader.updateCondition { $0.hasLibrary = true }
+        if isOwnEntry {
+            leader.step(.applied(through: leader.engine.commitIndex))
+            let begin = SessionRequest.library(.begin("New")).draft(payload: [], at: 0, leader.engine.options)
+            leader.step(.proposed([begin], origin: nil))
+        }
+        leader.step(.reached(TestEngine.member(3), second))
+        leader.settle([2, 3])
+        leader.beat([2, 3], times: 3)
+        return leader.engine.membership.machineVersion
+    }
+    #endif
+
     private func expectRaiseWaitsForApply(on leader: inout TestEngine) {
         leader.step(.reached(TestEngine.member(3), Self.second))
         leader.settle([2, 3])

@@ -348,6 +348,10 @@ struct DiagnosisTests {
         let advice = Diagnosis(upgraded.view()).problems.map(\.advice)
         #expect(advice.count == 3 && advice.allSatisfy { $0.contains("a program that has SQLite 1") })
 
+        let rebuilt = old.failing(3, cause: .library).with(1, 2, 3) { $0?.status.libraryFingerprintInUse = 7 }
+            .with(3) { $0?.status.libraryFingerprint = 8 }
+        #expect(Diagnosis(rebuilt.view()).problems.first?.advice.contains("the build of SQLite 1") == true)
+
         let behind = old.failing(3, cause: .library).with(1, 2) {
             $0?.status.appliedIndex = 100
             $0?.status.libraryInUse = "SQLite 2"

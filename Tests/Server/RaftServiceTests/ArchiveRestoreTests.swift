@@ -252,6 +252,15 @@ struct ArchiveRestoreTests {
         #expect(try history.archive.replay(old) == [101...106])
     }
 
+    @Test("A restore applies no entry with another build than the cluster has recorded (C17)")
+    func libraryBuilds() async throws {
+        let history = try await History()
+        let changes = [LibraryChange.first("Digits 1"), .fingerprint(1, of: "Digits 1")].map { entry(.library($0)) }
+        try history.add(changes + [command(1)])
+        #expect(try history.restore(.end, Stamping<Old>(ListDisk())).digest == digest([11]))
+        try history.expectRefusal(.end, Stamping<Rebuilt<Old>>(ListDisk()), saying: "other results", naming: 103)
+    }
+
     @Test("A replay names the backups between which a release differs, and fails if it compares nothing (C16)")
     func replay() async throws {
         let history = try await History.usual()

@@ -5,14 +5,24 @@ import RaftTracing
 import TestHelpers
 import Testing
 
-protocol Library { static var number: Int { get } }
+protocol Library {
+    static var number: Int { get }
+    static var fingerprint: UInt64 { get }
+}
+extension Library { static var fingerprint: UInt64 { UInt64(number) } }
 enum Old: Library { static var number: Int { 1 } }
 enum New: Library { static var number: Int { 2 } }
+/// The same version of a library, with other results.
+enum Rebuilt<Original: Library>: Library {
+    static var number: Int { Original.number }
+    static var fingerprint: UInt64 { .max }
+}
 
 /// A list whose results depend on its library: that is the last digit of each stored number.
 final class Stamping<Own: Library>: UpgradeAwareStateMachine {
     static var name: String { "Stamping" }
     var library: String? { "Digits \(Own.number)" }
+    var libraryFingerprint: UInt64? { Own.fingerprint }
     /// The new release also has a new version of the state machine.
     static var version: Int { Own.number }
     var health: StateHealth { list.health }
@@ -38,6 +48,7 @@ final class Stamping<Own: Library>: UpgradeAwareStateMachine {
 /// Nodes that can be restarted with either library.
 private final class Cluster {
     let disks = (0...4).map { _ in ListDisk() }
+    var options = RaftOptions()
     private let directory: TemporaryDirectory
     private let network = MemoryNetwork()
     private var nodes: [Int: Raft<AnyStateMachine>] = [:]
@@ -71,7 +82,6 @@ private final class Cluster {
     func start<Own: Library>(_ id: Int, _: Own.Type, cutsPower: Bool = false) async throws {
         await nodes[id]?.shutdown()
         if cutsPower { disks[id].cutPower() }
-        var options = RaftOptions()
         options.electionTimeout = .milliseconds(400) ... .milliseconds(600)
         nodes[id] = try await Raft.start(
             AnyStateMachine(Stamping<Own>(disks[id])), as: NodeID(UInt64(id)), storage: storage(id),
@@ -213,6 +223,51 @@ struct LibrarySwitchTests {
             await cluster.expect([11, 21], on: id)
         }
         await cluster.stop()
+    }
+
+    @Test("A member with another build of the library halts, at its start or in the log (C17)", .slow)
+    func otherBuild() async throws {
+        let cluster = try await Cluster()
+        try await cluster.start(2, Rebuilt<Old>.self, cutsPower: true)
+        try await cluster.start(4, Rebuilt<Old>.self)
+        try await cluster[1].change([.add(4, addresses: ["memory:4"], as: .learner)])
+        try await cluster.propose(2, on: 1)
+        for id in [2, 4] {
+            try await cluster.awaitHalt(of: id)
+            #expect(await cluster[id].status().halt?.reason.contains("another build of Digits 1") == true)
+            #expect(!cluster.disks[id].numbers.contains(21))
+            try await cluster.start(id, Old.self)
+            await cluster.expect([11, 21], on: id)
+        }
+        #expect(await cluster[1].status().libraryInUse == "Digits 1")
+        #expect(cluster.copies == 0)
+        await cluster.stop()
+    }
+
+    @Test("After a switch, the cluster records the build of the next library (C17)")
+    func buildAfterSwitch() async throws {
+        #expect(try await haltsWithOtherBuild(RaftOptions()))
+        #if TestBuild
+        guard Mutation.hasSwitches else { return }
+        var options = RaftOptions()
+        options.mutation = .applyWithOtherBuild
+        #expect(try await !haltsWithOtherBuild(options))
+        #endif
+    }
+
+    private func haltsWithOtherBuild(_ options: RaftOptions) async throws -> Bool {
+        let cluster = try await Cluster(size: 1)
+        cluster.options = options
+        try await cluster[1].switchLibrary(to: "Digits 2")
+        try await cluster.start(1, New.self)
+        try await cluster[1].wait(for: RaftCondition("its build") { $0.libraryFingerprintInUse == New.fingerprint })
+        try await cluster.start(1, Rebuilt<New>.self)
+        let status = try await cluster[1].wait(
+            for: RaftCondition("a halt, or work") {
+                $0.halt != nil || $0.role == .leader && $0.appliedIndex == $0.lastIndex
+            })
+        await cluster.stop()
+        return status.halt?.cause == .library
     }
 
     @Test("A state that is corrupt at startup answers no stale reads, also with another library (C17, C18)")

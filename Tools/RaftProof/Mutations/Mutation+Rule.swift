@@ -48,6 +48,7 @@ extension Mutation {
             "D15"
         case .runPromisedEntry, .skipUncommitted, .keepSkippedEffects, .resumeHalfApplied, .runRetryOfSkipped: "C22"
         case .applyWithOtherLibrary, .applyDuringSwitch, .switchWithoutSync, .neverEndSwitch: "C17"
+        case .applyWithOtherBuild, .raiseBeforeSwitchIsApplied: "C17"
         case .refuseOnCorruption, .startWithCorruptState, .keepCorruptState: "C18"
         case .readInQuarantine, .answerInQuarantine, .sendQuarantinedState, .countCopyAsVoice, .forgetCopy,
             .repairHeldState, .replaceUndecidedState:

@@ -81,6 +81,10 @@ package enum MutationCatalogue {
         .leadWithoutDialling,
         // Needs a disk that hangs while its leader is at the limit of uncommitted entries, and a voter lags.
         .skipDiskProbe,
+        // Simulated libraries have one build each.
+        .applyWithOtherBuild,
+        // Needs the last member to be upgraded between the entry that begins a switch and its apply.
+        .raiseBeforeSwitchIsApplied,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -150,6 +154,7 @@ package enum MutationCatalogue {
         .ignoreApplyingLearner: "CatchingUpTests",
         .leadWithoutDialling: "SuccessionTests",
         .skipDiskProbe: "DiskStallTests",
+        .applyWithOtherBuild: "LibrarySwitchTests", .raiseBeforeSwitchIsApplied: "VersionsTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

@@ -6,11 +6,20 @@ package struct LibraryUse: Hashable, Sendable {
     package var used: String
     /// The library to which the cluster is switching; nil if it is not. Commands are refused meanwhile.
     package var next: String?
-    /// The entry of the last change.
+    /// The entry of the last change of `used` or `next`.
     package var since: LogIndex
+    /// The fingerprint of the build of `used`; nil until a leader has recorded it. The `SessionTable` encodes it.
+    package var fingerprint: UInt64?
 
     /// Returns whether a member with this library can continue from here.
-    func admits(_ library: String) -> Bool { library == used || library == next }
+    func admits(_ library: String, fingerprint own: UInt64?) -> Bool {
+        library == next || library == used && !excludesBuild(of: library, with: own)
+    }
+
+    /// Returns whether a library is the one in use, but of a build with other results.
+    func excludesBuild(of library: String, with own: UInt64?) -> Bool {
+        library == used && fingerprint != nil && own != nil && fingerprint != own
+    }
 
     /// Writes the library in use (a string), the next one (a string, empty for none), and the entry (8).
     func encode(to writer: inout ByteWriter) {
@@ -38,6 +47,8 @@ package enum LibraryChange: Hashable, Sendable {
     case cancel
     /// Completes the switch that began at this entry, unless it was cancelled.
     case end(LogIndex)
+    /// Records the fingerprint of a leader's library, if the cluster uses that library and has none for it.
+    case fingerprint(UInt64, of: String)
 
     private static let maximumNameBytes = 100
 
@@ -46,6 +57,10 @@ package enum LibraryChange: Hashable, Sendable {
     func applied(to use: LibraryUse?, at index: LogIndex) throws(RaftError) -> LibraryUse? {
         switch self {
         case .first(let library): return use ?? LibraryUse(used: library, since: index)
+        case .fingerprint(let fingerprint, let library):
+            guard var recorded = use, recorded.used == library, recorded.fingerprint == nil else { return use }
+            recorded.fingerprint = fingerprint
+            return recorded
         case .end(let begin):
             guard let next = use?.next, use?.since == begin else { return use }
             return LibraryUse(used: next, since: index)
@@ -53,7 +68,7 @@ package enum LibraryChange: Hashable, Sendable {
             guard let use, use.next != nil else {
                 throw RaftError(.changeRejected, "the cluster is not switching its library: there is nothing to cancel")
             }
-            return LibraryUse(used: use.used, since: index)
+            return LibraryUse(used: use.used, since: index, fingerprint: use.fingerprint)
         case .begin(let library):
             guard let use else {
                 throw RaftError(.changeRejected, "the state machine names no library, or keeps no state on disk")
@@ -68,11 +83,13 @@ package enum LibraryChange: Hashable, Sendable {
             else {
                 throw RaftError(.changeRejected, "that is not a valid library: write it like '\(use.used)'")
             }
-            return library == use.next ? use : LibraryUse(used: use.used, next: library, since: index)
+            guard library != use.next else { return use }
+            return LibraryUse(used: use.used, next: library, since: index, fingerprint: use.fingerprint)
         }
     }
 
-    /// Writes the kind (1 byte: 1 first, 2 begin, 3 cancel, 4 end), and the name (a string) or the entry (8).
+    /// Writes the kind (1 byte: 1 first, 2 begin, 3 cancel, 4 end, 5 fingerprint), and the name (a string), the entry
+    /// (8), or the fingerprint (8) and the name.
     func encode(to writer: inout ByteWriter) {
         switch self {
         case .first(let library):
@@ -85,6 +102,10 @@ package enum LibraryChange: Hashable, Sendable {
         case .end(let begin):
             writer.write(UInt8(4))
             writer.write(begin.rawValue)
+        case .fingerprint(let fingerprint, let library):
+            writer.write(UInt8(5))
+            writer.write(fingerprint)
+            writer.writeString(library)
         }
     }
 
@@ -94,6 +115,7 @@ package enum LibraryChange: Hashable, Sendable {
         case 2: self = .begin(try reader.readString())
         case 3: self = .cancel
         case 4: self = .end(LogIndex(try reader.readBounded()))
+        case 5: self = .fingerprint(try reader.read(UInt64.self), of: try reader.readString())
         default: throw .outOfBounds(reader.offset - 1)
         }
     }

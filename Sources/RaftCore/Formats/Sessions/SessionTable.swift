@@ -191,7 +191,7 @@ package struct SessionTable: Sendable {
 // - the sessions of members, as `MemberSessions` writes them
 // - the `IdempotencyKeys`
 // - the extras: in format 2 the `RandomKey` (32), then the `LibraryUse`, if there is one, and the number of skipped
-//   entries (8), unless it is zero
+//   entries (8), unless it is zero and the last item, and the fingerprint of the library (8), if there is one
 //
 // The record of an initial table is empty.
 extension SessionTable {
@@ -271,8 +271,11 @@ extension SessionTable {
     private func encodeExtras(to writer: inout ByteWriter) {
         randomKey?.encode(to: &writer)
         library?.encode(to: &writer)
-        guard skippedEntries > 0 else { return }
+        guard skippedEntries > 0 || library?.fingerprint != nil else { return }
         writer.write(skippedEntries)
+        if let fingerprint = library?.fingerprint {
+            writer.write(fingerprint)
+        }
     }
 
     private mutating func decodeExtras(in format: UInt32, from reader: inout ByteReader) throws {
@@ -285,6 +288,9 @@ extension SessionTable {
         }
         guard reader.remaining > 0 else { return }
         skippedEntries = try reader.readBounded()
+        guard reader.remaining > 0, library != nil else { return }
+        let fingerprint = try reader.read(UInt64.self)
+        library?.fingerprint = fingerprint
     }
 }
 

@@ -83,6 +83,10 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var library: String?
     /// The library with which the cluster applies entries, as far as this node has applied them (rule C17).
     public var libraryInUse: String?
+    /// The ``UpgradeAwareStateMachine/libraryFingerprint`` of this node, and the one that is recorded for the library
+    /// in use.
+    package var libraryFingerprint: UInt64?
+    package var libraryFingerprintInUse: UInt64?
     /// The library to which the cluster is switching; nil if it is not. Commands are refused meanwhile.
     public var nextLibrary: String?
 

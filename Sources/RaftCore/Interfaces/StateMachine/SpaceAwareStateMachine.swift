@@ -8,6 +8,11 @@ public protocol SpaceAwareStateMachine: StoredStateMachine {
     /// Called up to 200 times a second.
     func measureDisk() -> DiskSpace?
 
+    /// Tells the state machine the value of ``RaftOptions/diskReserve``, before it is opened. Default: does nothing.
+    ///
+    /// Temporary files, such as those of queries, must leave ``DiskSpace/reserve(atMost:)`` free.
+    func useDiskReserve(_ bytes: Int)
+
     /// Releases the disk space that the state does not need, such as that of a write-ahead log. Default: does nothing.
     ///
     /// Called when the disk is full or low on space.
@@ -33,6 +38,7 @@ public protocol SpaceAwareStateMachine: StoredStateMachine {
 
 extension SpaceAwareStateMachine {
     public func measureDisk() -> DiskSpace? { nil }
+    public func useDiskReserve(_ bytes: Int) {}
     public func releaseSpace() {}
     public func isLowOnMemory(wasLow: Bool) -> Bool { false }
     public var commandToFreeSpace: Command? { nil }

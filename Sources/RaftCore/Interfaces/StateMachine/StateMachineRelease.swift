@@ -5,6 +5,7 @@ package import RaftMembership
 package struct StateMachineRelease: Sendable {
     package let version: Int
     package var library: String?
+    var libraryFingerprint: UInt64?
     /// Whether the state machine is a ``HeavyCommandStateMachine``.
     package var hasHeavyCommands = false
     /// The name of the state machine, for members, clients and backups.
@@ -31,7 +32,9 @@ package struct StateMachineRelease: Sendable {
         if Machine.Command.self is any AuditedCommand.Type {
             auditSummary = { (try? Machine.decodeCommand($0) as? any AuditedCommand)?.auditSummary }
         }
-        library = (machine.stored as? any UpgradeAwareStateMachine)?.library
+        let upgradeAware = machine.stored as? any UpgradeAwareStateMachine
+        library = upgradeAware?.library
+        libraryFingerprint = upgradeAware?.libraryFingerprint
         name = Machine.name
         hasHeavyCommands = machine is any HeavyCommandStateMachine
     }

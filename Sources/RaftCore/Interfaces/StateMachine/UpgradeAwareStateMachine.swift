@@ -10,6 +10,12 @@ public protocol UpgradeAwareStateMachine: StoredStateMachine {
     /// reads it, also before ``StoredStateMachine/open()``.
     var library: String? { get }
 
+    /// A hash of the results of some fixed probes, which tells builds of one ``library`` apart. Default: nil.
+    ///
+    /// The cluster records its leader's, and a member with another one halts. So the probes must never change for a
+    /// version of the library. Like ``library``, it must be constant.
+    var libraryFingerprint: UInt64? { get }
+
     /// Returns the highest version to which the state can be changed. Default: ``StateMachineCodec/version``.
     ///
     /// A node calls it once, after ``StoredStateMachine/open()``, and reports the result to the other members. The
@@ -20,5 +26,6 @@ public protocol UpgradeAwareStateMachine: StoredStateMachine {
 
 extension UpgradeAwareStateMachine {
     public var library: String? { nil }
+    public var libraryFingerprint: UInt64? { nil }
     public func usableVersion() -> Int { Self.version }
 }

@@ -16,12 +16,12 @@ struct LibrarySearch {
         self.use = use
     }
 
-    mutating func pass(_ batch: EntryBatch, with own: String) {
+    mutating func pass(_ batch: EntryBatch, with own: String, fingerprint: UInt64?) {
         for position in 0..<batch.count {
             if batch.kind(at: position) == .session, case .library(let change) = batch.controlCommand(at: position) {
                 use = (try? change.applied(to: use, at: next)) ?? use
             }
-            found = use?.admits(own) == true ? found ?? next : nil
+            found = use?.admits(own, fingerprint: fingerprint) == true ? found ?? next : nil
             next = next.next
         }
     }
@@ -31,7 +31,8 @@ struct LibrarySearch {
 // the one in use or the next one, and each change ends a batch. So no command pays for a check.
 extension Applier {
     /// Applies an entry that changes the library.
-    /// - Throws: `FailedCommand` if it puts another library in use than this node's; `EndOfBatch` after a change.
+    /// - Throws: `FailedCommand` if it puts another library or build in use than this node's; `EndOfBatch` after a
+    ///   change.
     func changeLibrary(_ change: LibraryChange, at index: LogIndex, _ proposal: Proposal?) throws {
         let before = state.sessions.library
         let after: LibraryUse?
@@ -40,6 +41,9 @@ extension Applier {
             return failAfterCommit(proposal, error)
         }
         if let after, after.used != before?.used, let reason = obstacle(toLibrary: after.used) {
+            throw FailedCommand(reason: reason, proposal: nil, cause: .library)
+        }
+        if let reason = after.flatMap(obstacle(toBuildIn:)) {
             throw FailedCommand(reason: reason, proposal: nil, cause: .library)
         }
         state.applied = index
@@ -61,8 +65,17 @@ extension Applier {
 
     /// The reason why this node's library cannot continue from the current state; nil if it can.
     var libraryObstacle: String? {
-        guard let use = state.sessions.library, let own = state.ownLibrary, !use.admits(own) else { return nil }
-        return obstacle(toLibrary: use.used)
+        guard let use = state.sessions.library, let own = state.ownLibrary,
+            !use.admits(own, fingerprint: release.libraryFingerprint)
+        else { return nil }
+        return obstacle(toLibrary: use.used) ?? obstacle(toBuildIn: use)
+    }
+
+    private func obstacle(toBuildIn use: LibraryUse) -> String? {
+        guard let own = state.ownLibrary, use.excludesBuild(of: own, with: release.libraryFingerprint) else {
+            return nil
+        }
+        return "the cluster uses another build of \(own) there, whose results differ from those of this node's"
     }
 
     private func obstacle(toLibrary needed: String) -> String? {
@@ -138,7 +151,7 @@ extension Applier {
         while search.next < end, let batch = try? storage.entries(in: search.next..<end, maxBytes: 1 << 20),
             !batch.isEmpty
         {
-            search.pass(batch, with: own)
+            search.pass(batch, with: own, fingerprint: release.libraryFingerprint)
             liveness.countStep()
         }
         state.librarySearch = search

@@ -17,8 +17,16 @@ extension Driver {
         if engine.role == .leader, let change = library.firstChange {
             _ = admission.append(entry(for: change), by: .termStart, &engine, at: now)
         }
+        appendFingerprint(by: .termStart)
         reviewSuccession()
         announceAdmission()
+    }
+
+    private func appendFingerprint(by route: Admission.Route) {
+        guard engine.role == .leader, let change = library.fingerprintChange(&engine) else { return }
+        if admission.append(entry(for: change), by: route, &engine, at: now) {
+            library.recordFingerprint(in: engine.term)
+        }
     }
 
     func libraryChanged(to use: LibraryUse?) {
@@ -38,6 +46,7 @@ extension Driver {
                 library.recordCompletion(of: begin, in: engine.term)
             }
         }
+        appendFingerprint(by: .framework)
         if pulseSchedule.isDue(&engine, at: now), Admission.admitsPulse(admission.conditions(&engine)) {
             step(.pulseAdmitted)
             pulseSchedule.observe(engine.log.last, at: now)

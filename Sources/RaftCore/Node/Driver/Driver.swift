@@ -70,9 +70,11 @@ package final class Driver: Job, @unchecked Sendable {
         self.host = host
         self.onFailure = onFailure
         mailbox = host.mailbox
-        let ownLibrary = StateMachineRelease(of: machine).library
-        library = LibraryPolicy(own: store == nil ? nil : ownLibrary, use: store?.committed.sessions.library)
-        observer = Observer(engine, on: host, library: ownLibrary, tracer: tracer)
+        let ownRelease = StateMachineRelease(of: machine)
+        library = LibraryPolicy(
+            own: store == nil ? nil : ownRelease.library, fingerprint: ownRelease.libraryFingerprint,
+            use: store?.committed.sessions.library)
+        observer = Observer(engine, on: host, release: ownRelease, tracer: tracer)
         observer.libraryUse = library.use
         applyQueue = ApplyQueue(machine, engine, on: host, guards: guards, store: store, tracer: tracer)
         snapshots = SnapshotService(on: host, applyQueue)

@@ -10,7 +10,7 @@ import Synchronization
 package final class Observer: @unchecked Sendable {
     let tracer: RaftTracer
     private let host: NodeHost
-    private let library: String?
+    private let release: StateMachineRelease
     /// The libraries of the cluster at the last applied entry (rule C17).
     @exclusivity(unchecked) var libraryUse: LibraryUse?
     @exclusivity(unchecked) var skipAnswer: SkipAnswer?
@@ -38,8 +38,8 @@ package final class Observer: @unchecked Sendable {
     /// The fault of its data or its disk that has stopped the node; nil if there is none.
     @exclusivity(unchecked) package private(set) var stopCode: StorageError.Code?
 
-    init(_ engine: RaftEngine, on host: NodeHost, library: String?, tracer: RaftTracer) {
-        self.library = library
+    init(_ engine: RaftEngine, on host: NodeHost, release: StateMachineRelease, tracer: RaftTracer) {
+        self.release = release
         self.tracer = tracer
         self.host = host
         standing = Standing(of: host.node)
@@ -246,9 +246,11 @@ package final class Observer: @unchecked Sendable {
         status.probationFrom = probation.start
         status.isUnlinked = isUnlinked ? true : nil
         status.hasInheritedState = probation.hasInheritedState ? true : nil
-        status.library = library
+        status.library = release.library
+        status.libraryFingerprint = release.libraryFingerprint
         status.skipAnswer = skipAnswer
         status.libraryInUse = libraryUse?.used
+        status.libraryFingerprintInUse = libraryUse?.fingerprint
         status.nextLibrary = libraryUse?.next
         return status
     }

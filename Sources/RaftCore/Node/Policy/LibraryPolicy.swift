@@ -2,18 +2,22 @@ import RaftMembership
 
 /// Decides on the entries of a library switch that no caller proposes (rule C17).
 ///
-/// The applier decides which library applies each entry. A leader records the first library, and completes a switch
-/// when a voter runs with the next one.
+/// The applier decides which library applies each entry. A leader records the first library and the fingerprint of
+/// each, and completes a switch when a voter runs with the next one.
 struct LibraryPolicy {
     /// The library of this node; nil unless its state machine names one, and keeps its state on disk.
     let own: String?
+    private let fingerprint: UInt64?
     /// The state at the last applied entry.
     var use: LibraryUse?
     /// The entry that began the last switch which this node has completed, with the term in which it has done so.
     private var completed = LogID.zero
+    /// The term in which this node has last appended its fingerprint, with the last change that it knew then.
+    private var fingerprinted: LogID?
 
-    init(own: String?, use: LibraryUse?) {
+    init(own: String?, fingerprint: UInt64? = nil, use: LibraryUse?) {
         self.own = own
+        self.fingerprint = fingerprint
         self.use = use
     }
 
@@ -52,5 +56,23 @@ struct LibraryPolicy {
         return isVoterReady ? use.since : nil
     }
 
-    mutating func recordCompletion(of begin: LogIndex, in term: Term) { completed = LogID(term: term, index: begin) }
+    mutating func recordCompletion(of begin: LogIndex, in term: Term) {
+        completed = LogID(term: term, index: begin)
+        fingerprinted = nil
+    }
+
+    /// Returns the change that records the fingerprint of this leader; nil if none is due.
+    ///
+    /// The leader may not have applied the entry that puts its library in use, and commands should not wait for that.
+    /// So it appends the change unless it knows that it is needless: the entry has no effect on another library.
+    func fingerprintChange(_ engine: inout RaftEngine) -> LibraryChange? {
+        guard let own, let fingerprint, use?.used != own || use?.fingerprint == nil,
+            engine.membership.versions.hasLibraryFingerprints, fingerprinted != position(in: engine.term)
+        else { return nil }
+        return .fingerprint(fingerprint, of: own)
+    }
+
+    mutating func recordFingerprint(in term: Term) { fingerprinted = position(in: term) }
+
+    private func position(in term: Term) -> LogID { LogID(term: term, index: use?.since ?? .zero) }
 }

@@ -77,14 +77,17 @@ package final class WorkingCopy {
     }
 
     /// Applies entries that are not in a log. They must follow the applied ones.
-    /// - Parameter library: This program's library, if the cluster must have used it for these entries (rule C17).
+    /// - Parameter release: This program, if the cluster must have used its library for these entries (rule C17).
     /// - Throws: `Halt`, or `StorageError` if the state cannot be written.
-    package func apply(_ batch: EntryBatch, requiring library: String?) throws {
+    package func apply(_ batch: EntryBatch, requiring release: StateMachineRelease?) throws {
         var next = batch.firstIndex
         func applyPart(through index: LogIndex) throws {
             guard index >= next else { return }
-            if let library, let used = state().sessions.library?.used, used != library {
-                let reason = "the cluster applied entry \(next) with \(used), and this program has \(library)"
+            if let library = release?.library, let use = state().sessions.library,
+                use.used != library || use.excludesBuild(of: library, with: release?.libraryFingerprint)
+            {
+                let own = use.used == library ? "a build of it with other results" : library
+                let reason = "the cluster applied entry \(next) with \(use.used), and this program has \(own)"
                 throw Halt(at: next, because: StorageError(.foreign, reason))
             }
             let part = batch.slice(from: next).prefix(through: index)

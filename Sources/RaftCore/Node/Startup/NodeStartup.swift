@@ -234,6 +234,7 @@ package struct NodeStartup: Sendable {
                     "this node keeps its state on disk, but its state machine is now one in memory: start it with "
                         + "the state machine that wrote the data")
             }
+            (stored as? any SpaceAwareStateMachine)?.useDiskReserve(options.diskReserve)
             store = try stored.map(StateStore.init(opening:))
             let peers = storage.makePeerFile().map { PeerStore($0, after: recovered.hardState) }
             // It could be elected by the voters that have another history (rule M10).
