@@ -258,7 +258,7 @@ let development: [Target] = [
             "RaftProcesses", "RaftKeyValue", "RaftSQLite", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix",
             "RaftBackups", "TestHelpers",
         ],
-        exclude: ["Faults", "Kept"]),
+        exclude: ["Faults", "Kept", "KeptCases"]),
 
     tests("RaftTestingTests", in: "Testing", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
     tests("RaftSimulationTests", in: "Testing", ["RaftProof", "RaftKeyValue", "TestHelpers"], exclude: ["Data"]),

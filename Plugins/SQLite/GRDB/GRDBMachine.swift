@@ -1,7 +1,6 @@
 #if SQLite
 import Foundation
 public import GRDB
-import GRDBSQLite
 import RaftCoding
 public import RaftCore
 import RaftSQLite
@@ -70,7 +69,8 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
 
     public static var name: String { Machine.name }
     public static var version: Int { Machine.version }
-    public var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
+    public var library: String? { database.library }
+    public var libraryFingerprint: UInt64? { database.libraryFingerprint }
     public static func traits(of command: Command) -> CommandTraits { Machine.traits(of: command) }
     public var metrics: [StateMachineMetric] { database.metrics }
     public var health: StateHealth {
@@ -305,6 +305,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     }
 
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
+    public func useDiskReserve(_ bytes: Int) { database.useDiskReserve(bytes) }
     public func releaseSpace() { database.releaseSpace() }
     public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
     public func makeTemporary() -> GRDBMachine { GRDBMachine(machine, in: database.makeTemporary()) }

@@ -111,7 +111,9 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     /// The name that a cluster records: `sql`.
     public static var name: String { "sql" }
-    public var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
+    public static var version: Int { SQLVersion.latest.number }
+    public var library: String? { database.library }
+    public var libraryFingerprint: UInt64? { database.libraryFingerprint }
     public var metrics: [StateMachineMetric] { database.metrics + (options.limits.slowQueries?.metrics ?? []) }
 
     // MARK: Commands
@@ -126,6 +128,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         draft.observe(entry)
         draft.suspend()
         do {
+            try database.inspect { $0.version = SQLVersion(entry.version) }
             let count = try commandCount ?? database.inspect { try RecordTable.commandCount(in: $0.raw) }
             let results = try tracer.withSpan(
                 "sql.command", fields: command.statements.spanFields + [.index(entry.index.rawValue)]
@@ -323,6 +326,8 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         if draft.hasLeftLargeLog { draft.ifIdle(trimLog) }
         return database.measureDisk()
     }
+
+    public func useDiskReserve(_ bytes: Int) { database.useDiskReserve(bytes) }
 
     public func releaseSpace() {
         // A snapshot keeps the write-ahead log from being emptied.

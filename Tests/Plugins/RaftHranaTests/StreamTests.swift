@@ -17,7 +17,7 @@ struct StreamTests {
                 + #"{"type":"text","value":"é\"\\\n\u0001\u001f"},{"type":"blob","base64":"AP8"}]"#
             let reply = await cluster.follower.post([
                 insert, execute("SELECT a FROM t"), execute("SELECT ?, ?, ?, ?, ?", #","args":\#(values)"#),
-                execute("SELECT :x, 1e999", #","named_args":[{"name":":x","value":{"type":"null"}}]"#),
+                execute("SELECT :x", #","named_args":[{"name":":x","value":{"type":"null"}}]"#),
                 execute("SELECT 1", #","want_rows":false"#), #"{"type":"get_autocommit"}"#, closeStream,
             ])
             let start = #"{"type":"ok","response":{"type":"execute","result":{"cols":"#
@@ -27,10 +27,19 @@ struct StreamTests {
                     #"{"baton":null,"base_url":null,"results":[\#(start)[],"rows":[],"affected_row_count":1\#(end)"#
                         + #"\#(start)[{"name":"a","decltype":"INTEGER"}],"rows":[[{"type":"integer","value":"1"}]],"#))
             #expect(reply.text.contains(#""rows":[\#(values)]"#))
-            #expect(reply.text.contains(#""rows":[[{"type":"null"},{"type":"float","value":null}]]"#))
+            #expect(reply.text.contains(#""rows":[[{"type":"null"}]]"#))
             #expect(reply.text.contains(#"[{"name":"1","decltype":null}],"rows":[],"#))
             #expect(reply.value(at: "results.5.response.is_autocommit") == true)
             #expect(cluster.link.requests.load(ordering: .relaxed) == 0)
+        }
+    }
+
+    @Test("Infinity is a number that overflows, in both directions")
+    func infinity() async throws {
+        try await Cluster.run { cluster in
+            let values = #"[{"type":"float","value":9e999},{"type":"float","value":-9e999}]"#
+            let reply = await cluster.follower.post([execute("SELECT ?, ?", #","args":\#(values)"#), closeStream])
+            #expect(reply.text.contains(#""rows":[\#(values)]"#))
         }
     }
 

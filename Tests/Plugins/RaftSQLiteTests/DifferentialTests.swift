@@ -66,15 +66,62 @@ struct DifferentialTests {
             if sql.hasPrefix("BEGIN") || sql == "COMMIT", !local.isInTransaction {
                 try await compare(transaction: script.wholeTransaction())
             }
+            let wereCountsEqual = await connection.state.changes == sqlite3_changes64(local.handle)
             let outcome = try await compare(sql)
+            if sql.hasPrefix("DROP"), case .rows = outcome, wereCountsEqual {
+                _ = try await compare("SELECT changes()")
+            }
             guard ["INSERT", "REPLACE", "UPDATE", "DELETE"].contains(where: sql.hasPrefix) else { continue }
-            // Difference: DROP TABLE and failed inserts leave the counters as they are.
+            // Difference: failed statements leave the counters as they are.
             switch outcome {
             case .rows where sql.hasPrefix("INSERT") && sqlite3_changes(local.handle) > 0:
                 _ = try await compare("SELECT changes(), last_insert_rowid()")
             case .rows, .failure(SQLITE_CONSTRAINT, _): _ = try await compare("SELECT changes()")
             case .failure: break
             }
+        }
+    }
+}
+
+extension DifferentialTests {
+    private static let upsert = """
+        CREATE TRIGGER r AFTER INSERT ON t BEGIN
+            UPDATE n SET count = count + 1 WHERE a = new.a; INSERT INTO n SELECT new.a, 1 WHERE changes() = 0;
+        END
+        """
+
+    @Test(
+        "Counters and pragmas have SQLite's values, in a transaction and outside",
+        arguments: [
+            ["DROP TABLE p", "SELECT changes()"],
+            ["DELETE FROM p", "INSERT INTO t VALUES (1)", "DROP TABLE p", "SELECT changes()"],
+            ["DROP TABLE c", "SELECT changes()", "DROP TABLE p", "SELECT changes()"],
+            ["CREATE VIRTUAL TABLE v USING rtree (id, x, y)", "SELECT changes(), last_insert_rowid()"],
+            ["CREATE VIRTUAL TABLE v USING fts5 (a)", "SELECT changes(), last_insert_rowid()"],
+            ["ANALYZE", "SELECT changes()", "ALTER TABLE p RENAME TO q", "SELECT changes(), last_insert_rowid()"],
+            [upsert, "INSERT INTO t VALUES (7), (8), (7)", "SELECT * FROM n", "SELECT last_insert_rowid()"],
+            [upsert, "INSERT INTO t VALUES (changes()), (changes())", "SELECT * FROM t", "SELECT changes()"],
+            ["SELECT count(*) FROM sqlite_master WHERE name = 'p' AND rootpage IS NOT NULL"],
+            ["PRAGMA defer_foreign_keys = ON", "SELECT 1", "PRAGMA defer_foreign_keys"],
+            ["PRAGMA defer_foreign_keys = ON", "; SELECT count(*) FROM p", "PRAGMA defer_foreign_keys"],
+            ["PRAGMA defer_foreign_keys = ON", "PRAGMA user_version", "PRAGMA defer_foreign_keys"],
+            ["PRAGMA busy_timeout = 1000", "PRAGMA threads = 0", "PRAGMA cache_size = 7"],
+        ], [false, true])
+    func values(script: [String], isInTransaction: Bool) async throws {
+        let directory = try TemporaryDirectory()
+        let cluster = TestCluster(SQLiteMachine(at: directory.path + "/db"))
+        defer { withExtendedLifetime(directory) { cluster.close() } }
+        let local = try RawConnection(":memory:", isReadOnly: false)
+        let connection = ReplicatedConnection(to: cluster)
+        let start = [
+            "PRAGMA foreign_keys = ON", "CREATE TABLE p (id INTEGER PRIMARY KEY)", "CREATE TABLE c (p REFERENCES p)",
+            "CREATE TABLE t (a)", "CREATE TABLE n (a, count)", "INSERT INTO p VALUES (1), (2), (3)",
+            isInTransaction ? "BEGIN" : "SELECT 1", "INSERT INTO t VALUES (1), (2)",
+        ]
+        for sql in start + script + (isInTransaction ? ["COMMIT"] : []) + ["SELECT * FROM n"] {
+            let expected = local.outcome(of: sql)
+            if case .failure = expected { Issue.record("SQLite rejects \(sql): \(expected)") }
+            #expect(await connection.outcome(of: sql) == expected, "\(sql)")
         }
     }
 }
@@ -146,8 +193,8 @@ private struct RandomScript {
             "DROP TABLE \(table)",
             "ALTER TABLE new RENAME TO \(table)", "DROP TABLE IF EXISTS new",
         ]
-        // Difference: outside a transaction, a query does not reset defer_foreign_keys.
-        let deferral = hasDeferredKeys ? [] : ["PRAGMA defer_foreign_keys = \(switched)", "BEGIN"]
+        let query = random.pick(["SELECT 1", "SELECT 1", "SELECT count(*) FROM p"])
+        let deferral = hasDeferredKeys ? [] : ["PRAGMA defer_foreign_keys = \(switched)", query, "BEGIN"]
         let nested = [
             "SAVEPOINT x", write(), "SAVEPOINT y", write(), "ROLLBACK TO \(savepoint)",
             write(), random.pick(["RELEASE x", "RELEASE y", "ROLLBACK TO x"]),

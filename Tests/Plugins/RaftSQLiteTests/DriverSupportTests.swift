@@ -91,7 +91,7 @@ struct DriverSupportTests {
         let before = try allValues()
         let script = SQLStatement(settings.map { "PRAGMA \($0);" }.joined())
         try bench.execute(script)
-        #expect(try bench.rows(script) == [["wal"]])
+        #expect(try bench.rows(script).last == ["wal"])
         #expect(try allValues() == before)
         #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name = 'sqlite_stat1'").isEmpty)
     }

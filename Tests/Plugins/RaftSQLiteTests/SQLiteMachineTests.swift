@@ -19,7 +19,8 @@ final class Bench {
     let directory: TemporaryDirectory
     private var index: UInt64 = 0
     /// The position of the last command.
-    var entry: EntryPosition { EntryPosition(index: LogIndex(index)) }
+    var entry: EntryPosition { EntryPosition(index: LogIndex(index), version: version) }
+    var version = SQLiteMachine.version
 
     init(_ schema: String = "", configure: (inout SQLiteMachine.Options) -> Void = { _ in }) throws {
         directory = try TemporaryDirectory()
@@ -267,7 +268,7 @@ struct SQLiteMachineTests {
         for sql in ["COMMIT", "PRAGMA query_only = 1", "SELECT date('now', 'localtime')"] {
             #expect(try refusal { try bench.rows(SQLStatement(sql)) } != "", "\(sql)")
         }
-        #expect(try bench.rows("SELECT rootpage FROM sqlite_schema WHERE name = 't'") == [[.null]])
+        #expect(try bench.rows("SELECT name FROM sqlite_schema WHERE name = 't' AND rootpage > 0") == [["t"]])
         #expect(try bench.rows("SELECT sin(0); PRAGMA quick_check") == [[0.0], ["ok"]])
         #expect(try bench.rows("EXPLAIN QUERY PLAN DELETE FROM t WHERE a = 1").count == 1)
     }

@@ -181,19 +181,17 @@ struct ScriptTests {
     }
 
     @Test(
-        "A query cannot read the records or the numbers of pages with a join",
+        "A query cannot read the records with a join",
         arguments: [
             "SELECT value FROM (SELECT 0 AS value WHERE 0) FULL JOIN sqlite_raft USING (value)",
             "SELECT key FROM main.'SQLITE_RAFT' JOIN (SELECT 1 key, x'01' value) using/**/(key, [Value])",
             "WITH r AS (SELECT * FROM (SELECT x'01' AS value) NATURAL JOIN sqlite_raft) SELECT key FROM r",
-            "SELECT name FROM sqlite_schema JOIN (SELECT 2 AS rootpage) USING (rootpage)",
-            "SELECT * FROM sqlite_master a LEFT NATURAL JOIN sqlite_master b",
         ])
-    func maskedColumnInJoin(sql: String) throws {
+    func recordsInJoin(sql: String) throws {
         let bench = try Bench("CREATE TABLE t (a)")
         #expect(try refusal { try bench.rows(SQLStatement(sql)) }.contains("join with ON"))
-        let harmless: SQLStatement = "SELECT name, rootpage FROM sqlite_schema JOIN (SELECT 't' AS name) USING (name)"
-        #expect(try bench.rows(harmless) == [["t", .null]])
+        let harmless: SQLStatement = "SELECT key FROM sqlite_raft JOIN (SELECT 1 AS key) USING (key)"
+        #expect(try bench.rows(harmless).isEmpty)
     }
 
     @Test("Tools skip the table of records, can describe every table, and can read harmless pragmas")
@@ -202,7 +200,7 @@ struct ScriptTests {
         try bench.machine.commit([StateRecord(key: 1, value: [1])])
         #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name NOT GLOB 'sqlite_*'") == [["t"]])
         #expect(try bench.rows("PRAGMA table_info('sqlite_raft')").count == 2)
-        #expect(try bench.rows("SELECT * FROM sqlite_raft WHERE key > 0") == [[1, .null]])
+        #expect(try bench.rows("SELECT key FROM sqlite_raft WHERE key > 0") == [[1]])
         #expect(
             try bench.rows("PRAGMA foreign_keys; PRAGMA journal_mode; PRAGMA read_uncommitted") == [
                 [1], ["wal"], [0],

@@ -29,6 +29,15 @@ extension RealProcesses {
             try await KeptOutcomes.expectAgain("sql-limits", from: source, of: release)
         }
 
+        /// Release 0.1.0 wrote this log after its kept data was sealed. It has `changes()` in triggers and after changes
+        /// of the schema, on a connection and in a transaction, and a result that is not UTF-8.
+        @Test(
+            "SQL that version 2 answers differently keeps its results in entries of version 1 (C10)", .slow,
+            .enabled(if: replayable.contains("0.1.0")), arguments: [KeptData.Source.directory, .archive])
+        func sqlCounters(source: KeptData.Source) async throws {
+            try await KeptOutcomes.expectAgain("sql-counters", from: source, of: "../KeptCases/0.1.0")
+        }
+
         @Test(
             "A database of GRDB has the same row ids, random values and results (C10)", .slow, needsLibrary,
             arguments: replayable, [KeptData.Source.directory, .archive])

@@ -289,7 +289,8 @@ extension JSONWriter {
             write("\"")
         case .real(let number):
             write(#"{"type":"float","value":"#)
-            if number.isFinite { write(number: number) } else { write("null") }
+            // JSON has no infinity, and SQLite no NaN. Like SQLite's own JSON, this writes a number that overflows.
+            if number.isFinite { write(number: number) } else { write(number < 0 ? "-9e999" : "9e999") }
         case .text(let text):
             write(#"{"type":"text","value":"#)
             write(string: text)

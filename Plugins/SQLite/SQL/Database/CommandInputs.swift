@@ -16,15 +16,19 @@ import Darwin
 final class CommandInputs: @unchecked Sendable {
     /// The inputs of the command that runs on this thread.
     @TaskLocal static var current: CommandInputs?
+    /// The largest count for ``restoreChanges(to:)``, whose work grows with it. It decides outcomes (rule C10).
+    private static let maximumRestoredChanges: Int64 = 100_000
 
     /// Whether a statement has asked for the time, and the command has none.
     private(set) var missedClock = false
     /// The value of `changes()` until a statement changes a row.
     var changes: Int64
+    /// Whether `total_changes()` is refused, because earlier statements of the connection would be missing from it.
+    var refusesTotalChanges = false
     /// SQLite's total of changes for which ``changes`` is valid.
     private var totalAtChanges: Int64
     private let wallClock: Duration?
-    private let earlierChanges: Int64
+    private var earlierChanges: Int64
     private let randomness: Randomness
     /// Nil until the first draw, so that other commands do not pay for it.
     private var generator: (any RandomNumberGenerator)?
@@ -68,6 +72,40 @@ final class CommandInputs: @unchecked Sendable {
         try RecordTable.resetCounters(of: connection, lastRowID: sqlite3_last_insert_rowid(connection.handle))
     }
 
+    /// Makes ``changes`` SQLite's own count, which each trigger saves, sets and restores.
+    ///
+    /// Only a statement can set that count, so this writes one row of a temporary table as often.
+    func restoreChanges(to connection: RawConnection) throws {
+        let total = sqlite3_total_changes64(connection.handle)
+        guard changes > 0, total == totalAtChanges else { return }
+        guard changes <= Self.maximumRestoredChanges else {
+            throw SQLError(
+                .limit,
+                "this write cannot use changes() after one of more than \(Self.maximumRestoredChanges) rows: read "
+                    + "the count with a query, and run a write without rows before this one")
+        }
+        let lastRowID = sqlite3_last_insert_rowid(connection.handle)
+        defer { sqlite3_set_last_insert_rowid(connection.handle, lastRowID) }
+        try DeferredKeys.changeRows(changes, on: connection)
+        earlierChanges += sqlite3_total_changes64(connection.handle) - total
+    }
+
+    /// Runs writes of the framework, which neither `changes()` nor `total_changes()` may show.
+    func hideChanges(on connection: RawConnection, of body: () throws -> Void) throws {
+        try takeChanges(from: connection)
+        try body()
+        try RecordTable.resetCounters(of: connection, lastRowID: sqlite3_last_insert_rowid(connection.handle))
+        let total = sqlite3_total_changes64(connection.handle)
+        earlierChanges += total - totalAtChanges
+        totalAtChanges = total
+    }
+
+    /// Fails a call of `total_changes()` on a ``ReplicatedConnection``, whose statements run on different members.
+    static func refuseTotalChanges(in call: OpaquePointer?) {
+        sqlite3_result_error(call, "total_changes() is not kept for a connection: add up changes() instead", -1)
+        sqlite3_result_error_code(call, SQLITE_AUTH)
+    }
+
     /// Replaces `random`, `randomblob`, `changes` and `total_changes`.
     static func replaceFunctions(of connection: OpaquePointer) throws {
         typealias Function = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
@@ -91,6 +129,7 @@ final class CommandInputs: @unchecked Sendable {
             sqlite3_result_int64(call, inputs.changes)
         }
         try replace("total_changes", arguments: 0) { call, _, _ in
+            if CommandInputs.current?.refusesTotalChanges == true { return CommandInputs.refuseTotalChanges(in: call) }
             let total = sqlite3_total_changes64(sqlite3_context_db_handle(call))
             sqlite3_result_int64(call, total - (CommandInputs.current?.earlierChanges ?? total))
         }

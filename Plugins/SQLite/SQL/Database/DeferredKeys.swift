@@ -16,6 +16,18 @@ enum DeferredKeys {
             """)
     }
 
+    /// Runs a statement that counts as `count` changes. Its row is neither a child nor a parent in the probe.
+    static func changeRows(_ count: Int64, on connection: RawConnection) throws {
+        let sql = """
+            WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?1)
+            REPLACE INTO temp._raft_probe SELECT 3, NULL FROM n
+            """
+        try connection.withStatement(sql) {
+            try $0.bind(count, at: 1)
+            try $0.step()
+        }
+    }
+
     static func areViolated(on connection: RawConnection) -> Bool {
         var count: Int32 = 0
         var highest: Int32 = 0

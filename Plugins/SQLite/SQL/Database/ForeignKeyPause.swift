@@ -56,8 +56,9 @@ struct ForeignKeyViolation: Hashable, CustomStringConvertible {
     }
 
     /// Passes each violation to `body`, until that returns false. The order is the same on every member.
-    static func forEach(on connection: RawConnection, _ body: (Self) -> Bool) throws {
-        for table in try connection.childTables() {
+    /// - Parameter only: The child table to check; nil for all.
+    static func forEach(in only: String? = nil, on connection: RawConnection, _ body: (Self) -> Bool) throws {
+        for table in try only.map({ [$0] }) ?? connection.childTables() {
             let rows: RawStatement
             do {
                 rows = try RawStatement("PRAGMA main.foreign_key_check(\(table.asSQLName))", on: connection.handle)

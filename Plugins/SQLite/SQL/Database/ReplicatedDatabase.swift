@@ -38,6 +38,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// The callback that cancels reads when the write-ahead log has reached its limit. Set before ``open()``.
     var onLogLimit: () -> Void = {}
     let readers: ReadConnections<Connection>
+    let queryQuota = QueryQuota()
     private var isTemporary = false
     private var files: DatabaseFiles?
     private var writing: Writing?
@@ -61,6 +62,11 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     }
 
     deinit { close() }
+
+    /// The name and version of SQLite, as a cluster records them (rule C17).
+    public var library: String { "SQLite \(String(cString: sqlite3_libversion()))" }
+    /// The hash that tells builds of that version apart if they round differently.
+    public var libraryFingerprint: UInt64? { LibraryProbes.fingerprint }
 
     // MARK: Opening and closing
 
@@ -262,6 +268,9 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
 
     // MARK: Disk space
 
+    /// Sets the disk space that the temporary files of reads leave free: the value of `RaftOptions.diskReserve`.
+    public func useDiskReserve(_ bytes: Int) { queryQuota.state.withLock { $0.diskReserve = bytes } }
+
     /// Measures the disk. The node does so at least once a second, so this also finds a file that has vanished.
     public func measureDisk() -> DiskSpace? {
         try? writing?.file.checkFiles()
@@ -282,7 +291,10 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     // MARK: Reads and snapshots
 
     /// Runs `body` on a read-only connection that shows the last commit (rule C13). Any thread may call this.
-    public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value { try readers.read(body) }
+    /// - Throws: the error of `body`; ``SQLError`` of code `limit` if its temporary files do not fit.
+    public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value {
+        try queryQuota.run { try readers.read(body) }
+    }
 
     /// The corruption that was found in the current file (rule C18). Any thread may read it.
     public var corruption: String? { currentFile.withLock { $0 }?.corruption?.description }

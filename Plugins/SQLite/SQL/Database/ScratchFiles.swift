@@ -44,7 +44,13 @@ enum ScratchFiles {
                         return SQLITE_OK
                     }
                     let code = open(system, name ?? ScratchFiles.name(file, in: system.pointee), file, flags, granted)
-                    if code == SQLITE_OK, flags & SQLITE_OPEN_MAIN_DB == 0 { WriteMeter.attach(to: file) }
+                    if code == SQLITE_OK, name == nil, flags & SQLITE_OPEN_SUBJOURNAL == 0,
+                        let query = QueryFiles.current
+                    {
+                        query.attach(to: file, in: ScratchFiles.folder(of: system.pointee))
+                    } else if code == SQLITE_OK, flags & SQLITE_OPEN_MAIN_DB == 0 {
+                        WriteMeter.attach(to: file)
+                    }
                     // SQLite tries to read a file that it could not create, and so loses the cause.
                     if code != SQLITE_OK, name == nil, errno == ENOENT { errno = ENOSPC }
                     return code

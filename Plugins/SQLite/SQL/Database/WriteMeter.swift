@@ -1,6 +1,5 @@
 #if SQLite
 import GRDBSQLite
-import Synchronization
 
 /// The disk space that one transaction takes in the write-ahead log and in temporary files, and a quota for it.
 ///
@@ -45,33 +44,23 @@ final class WriteMeter: @unchecked Sendable {
 
     // MARK: The methods of files
 
-    /// The address of each metered pair of tables, by that of the original. A pair is the changed table and the
-    /// original, and lasts as long as the process.
-    private static let tables = Mutex<[Int: Int]>([:])
+    private static let tables = MethodTables { methods in
+        methods.xWrite = { file, bytes, count, offset in
+            guard let file, let write = file.pointee.pMethods[1].xWrite else { return SQLITE_IOERR }
+            let range = Int(offset)..<Int(offset) + Int(count)
+            guard WriteMeter.current?.admitsWrite(of: range, to: file) != false else { return SQLITE_FULL }
+            return write(file, bytes, count, offset)
+        }
+        methods.xClose = { file in
+            guard let file, let close = file.pointee.pMethods[1].xClose else { return SQLITE_IOERR }
+            WriteMeter.current?.remove(file)
+            return close(file)
+        }
+    }
 
     /// Meters a file that has just been opened, if a meter is current.
     static func attach(to file: UnsafeMutablePointer<sqlite3_file>) {
-        guard current != nil, let original = file.pointee.pMethods else { return }
-        let key = Int(bitPattern: original)
-        let address = tables.withLock { tables in
-            if let known = tables[key] { return known }
-            let pair = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 2)
-            pair.initialize(repeating: original.pointee, count: 2)
-            pair.pointee.xWrite = { file, bytes, count, offset in
-                guard let file, let write = file.pointee.pMethods[1].xWrite else { return SQLITE_IOERR }
-                let range = Int(offset)..<Int(offset) + Int(count)
-                guard WriteMeter.current?.admitsWrite(of: range, to: file) != false else { return SQLITE_FULL }
-                return write(file, bytes, count, offset)
-            }
-            pair.pointee.xClose = { file in
-                guard let file, let close = file.pointee.pMethods[1].xClose else { return SQLITE_IOERR }
-                WriteMeter.current?.remove(file)
-                return close(file)
-            }
-            tables[key] = Int(bitPattern: pair)
-            return Int(bitPattern: pair)
-        }
-        file.pointee.pMethods = UnsafePointer(bitPattern: address)
+        if current != nil { tables.install(on: file) }
     }
 }
 #endif

@@ -28,7 +28,7 @@ struct Frame {
     private(set) var isOpen = false
     /// The value of `PRAGMA foreign_keys`; nil if the client has not set it.
     private var foreignKeys: Bool?
-    private var isOfConnection = false
+    private(set) var isOfConnection = false
     /// The pause that is in effect. A connection whose foreign keys are off from the start needs none.
     private var pause: ForeignKeyPause?
     /// The first pause of a plain command since the last check. It knows the violations that may stay.

@@ -12,6 +12,8 @@ final class PreparedStatement {
     let handle: OpaquePointer
     /// The name of each parameter, with its first character; nil for a positional one.
     private let parameters: [String?]
+    /// Whether it calls `changes()`, and may have triggers or actions of foreign keys that set that count meanwhile.
+    var readsNestedChanges = false
 
     init(_ handle: OpaquePointer) {
         self.handle = handle
@@ -99,7 +101,8 @@ final class PreparedStatement {
     }
 
     /// Returns a value of the present row, with the size of a text or a blob; nil if SQLite has no memory for it.
-    func value(at column: Int32) -> (SQLValue, bytes: Int)? {
+    /// - Parameter refusesInvalidText: Whether to throw for a text that is not UTF-8, instead of repairing it.
+    func value(at column: Int32, refusesInvalidText: Bool) throws(SQLError) -> (SQLValue, bytes: Int)? {
         let type = sqlite3_column_type(handle, column)
         switch type {
         case SQLITE_NULL: return (.null, 0)
@@ -110,9 +113,13 @@ final class PreparedStatement {
             if start == nil, sqlite3_errcode(sqlite3_db_handle(handle)) == SQLITE_NOMEM { return nil }
             let count = start == nil ? 0 : Int(sqlite3_column_bytes(handle, column))
             let bytes = UnsafeRawBufferPointer(start: start, count: count)
-            return (
-                type == SQLITE_TEXT ? .text(String(decoding: bytes, as: UTF8.self)) : .blob([UInt8](bytes)), count
-            )
+            guard type == SQLITE_TEXT else { return (.blob([UInt8](bytes)), count) }
+            guard refusesInvalidText else { return (.text(String(decoding: bytes, as: UTF8.self)), count) }
+            guard let text = String(validating: bytes.assumingMemoryBound(to: UInt8.self), as: UTF8.self) else {
+                let name = columns[Int(column)]
+                throw SQLError(.invalid, "a text is not valid UTF-8: use CAST(… AS BLOB) for the column \(name)")
+            }
+            return (.text(text), count)
         }
     }
 }

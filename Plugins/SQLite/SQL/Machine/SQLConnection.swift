@@ -14,7 +14,7 @@ import Darwin
 final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// The bounds of one call. Those of commands decide outcomes, so they are not settings.
     ///
-    /// A logged entry does the same for ever, so such a bound changes only at a new version of the state machine (C10).
+    /// A logged entry does the same for ever, so such a bound changes only with the ``SQLVersion`` (C10).
     struct Limits {
         /// The steps of SQLite's bytecode in a command. Time would differ between members.
         var commandSteps: Int32 = 100_000_000
@@ -82,6 +82,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         /// The steps between two calls of the progress handler, for a command.
         var interval = 0
         var isInTransaction = false
+        /// The value of `PRAGMA defer_foreign_keys` that the statements of this call have set.
+        var defersForeignKeys = false
         var isSlowQuery = false
         /// The table that the running statement drops, if that must leave other tables unchanged.
         var protectedDrop: String?
@@ -120,8 +122,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     private var isGuarding = false
     /// Whether `PRAGMA defer_foreign_keys` may be on. SQLite also turns it off by itself, when a batch ends.
     private var mayBeDeferring = false
-    /// The value of `changes()` on a read-only connection.
-    private var changesOfClient: Int64 = 0
+    /// The value of `changes()` on a read-only connection; nil unless the query is of a ``ReplicatedConnection``.
+    private var changesOfClient: Int64?
 
     init(_ uri: String, isReadOnly: Bool, limits: Limits, isDraft: Bool = false) throws {
         self.isDraft = isDraft
@@ -154,6 +156,15 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     static var mayDeferForeignKeys: Bool { false }
     var handle: OpaquePointer { raw.handle }
+    /// The version under which writes run.
+    var version: SQLVersion {
+        get { rules.version }
+        set {
+            // A cached statement has passed the rules of the former version.
+            if newValue != rules.version { cache = StatementCache() }
+            rules.version = newValue
+        }
+    }
     /// The steps that the last call has counted; for a transaction, with those of its earlier writes.
     var countedSteps: Int { call.steps }
     func read<Value>(_ body: (SQLConnection) throws -> Value) throws -> Value {
@@ -166,9 +177,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// Drops what is cached about the schema if another connection has changed it. Needs an open transaction.
     func refreshSchema() throws {
         // SQLite would compile a cached statement again, with views that `expansion` has not seen.
-        let version = try raw.run("PRAGMA schema_version")
-        if version != schemaVersion { clearSchemaCache() }
-        schemaVersion = version
+        let present = try raw.run("PRAGMA schema_version")
+        if present != schemaVersion { clearSchemaCache() }
+        schemaVersion = present
     }
 
     /// Whether the transaction has changed the schema, or there may be virtual tables, which an undo reconnects.
@@ -222,10 +233,20 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     }
 
     private func prepareForQueries() throws {
-        let code = sqlite3_create_function(
-            handle, "changes", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS, pointer,
-            { call, _, _ in sqlite3_result_int64(call, hooked(sqlite3_user_data(call)).changesOfClient) }, nil, nil)
-        guard code == SQLITE_OK else { throw SQLiteFailure(lastOf: handle) }
+        typealias Function = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
+        func replace(_ name: String, with function: Function) throws {
+            let flags = SQLITE_UTF8 | SQLITE_INNOCUOUS
+            guard sqlite3_create_function(handle, name, 0, flags, pointer, function, nil, nil) == SQLITE_OK else {
+                throw SQLiteFailure(lastOf: handle)
+            }
+        }
+        try replace("changes") { call, _, _ in
+            sqlite3_result_int64(call, hooked(sqlite3_user_data(call)).changesOfClient ?? 0)
+        }
+        try replace("total_changes") { call, _, _ in
+            let isOfConnection = hooked(sqlite3_user_data(call)).changesOfClient != nil
+            isOfConnection ? CommandInputs.refuseTotalChanges(in: call) : sqlite3_result_int64(call, 0)
+        }
     }
 
     private func prepareForCommands() throws {
@@ -282,6 +303,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             if let connection {
                 sqlite3_set_last_insert_rowid(handle, connection.lastRowID)
                 CommandInputs.current?.changes = connection.changes
+                CommandInputs.current?.refusesTotalChanges = version.hasExactCounters
                 call.frame = Frame(foreignKeys: connection.foreignKeys, on: raw)
             } else if !call.isInTransaction, !rules.isQuery {
                 raw.enforcesForeignKeys = true
@@ -452,6 +474,23 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         }
     }
 
+    /// Returns whether SQLite begins a transaction for a query that has just succeeded. `SELECT 1` needs none.
+    func beginsTransaction(_ sql: String) -> Bool {
+        let outline = sql.withCString { StatementOutline($0, isOneStatement: true) }
+        guard let start = outline.names.first?.range.lowerBound else { return false }
+        let explanation = "EXPLAIN " + String(decoding: sql.utf8.dropFirst(start), as: UTF8.self)
+        let found = try? stack.run {
+            call = Call()
+            call.findings.isPragma = outline.begins(with: "pragma")
+            guard let program = try explanation.withCString({ try compile($0)?.0 }) else { return false }
+            while sqlite3_step(program.handle) == SQLITE_ROW {
+                if try program.value(at: 1, refusesInvalidText: false)?.0 == "Transaction" { return true }
+            }
+            return false
+        }
+        return found == true
+    }
+
     /// Whether the cache may be used. A statement that has passed the rules of queries must not run as a write.
     private var usesCache: Bool { !isDraft || !rules.isQuery }
 
@@ -483,6 +522,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         guard let (prepared, tail) = try compile(text) else { return nil }
         guard tail - text <= outline.length else { throw SQLError(.invalid, "a semicolon is in the wrong place") }
         defer { text = tail }
+        prepared.readsNestedChanges = call.findings.callsChanges && call.findings.writes > 1
         let explains = sqlite3_stmt_isexplain(prepared.handle)
         if explains == 1 || explains == 2 && !rules.isQuery { throw SQLError(.notAllowed, StatementRules.explain) }
         // The authorizer has decided about a pragma. SQLite thinks that some write although they only read.
@@ -544,7 +584,10 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             call.limitFactor = factor
             return
         }
-        if case .deferForeignKeys(let isOn) = found.frame { return try deferForeignKeys(isOn) }
+        if case .deferForeignKeys(let isOn) = found.frame {
+            call.defersForeignKeys = isOn
+            return try deferForeignKeys(isOn)
+        }
         if let statement = found.frame {
             return try changeFrame { try $0.run(statement, on: rules.isQuery ? nil : raw) }
         }
@@ -555,11 +598,20 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         }
         // `ANALYZE` visits the tables in an order that depends on the history of the connection.
         if found.isAnalyze { try reloadStatistics() }
+        if prepared.readsNestedChanges, !rules.isQuery, version.hasExactCounters {
+            try CommandInputs.current?.restoreChanges(to: raw)
+        }
         let earlierChanges = sqlite3_total_changes64(handle)
         let before = found.changesSchema && !rules.isQuery ? try schema(before: found) : nil
         var result = try dropping(found.droppedTable) { try rows(of: prepared, &positional, named: named) }
+        if let pragma = found.emulatedPragma { result = try emulate(pragma) }
         if !rules.isQuery { try growth?.measure(on: raw) }
         if let before {
+            let hasSetChanges = found.deletesFromDroppedTable > 1 || sqlite3_total_changes64(handle) != earlierChanges
+            if hasSetChanges, version.hasExactCounters {
+                CommandInputs.current?.changes = sqlite3_changes64(handle)
+                result.implicitChanges = call.frame.isOfConnection ? sqlite3_changes64(handle) : nil
+            }
             call.indexBuilds += found.builtIndexes.count
             try finishSchemaChange(found, before)
             if let table = found.createdTable, var budget = call.budget {
@@ -581,6 +633,44 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             try count(bytes: 16, memory: ResultMemory.result)
         }
         results.append(result)
+    }
+
+    private func emulate(_ pragma: StatementRules.EmulatedPragma) throws -> SQLResult {
+        var result: SQLResult
+        switch pragma {
+        case .foreignKeys: result = SQLResult(flag: "foreign_keys", isOn: !call.frame.areForeignKeysOff)
+        case .deferForeignKeys: result = SQLResult(flag: "defer_foreign_keys", isOn: call.defersForeignKeys)
+        case .ignored(let name):
+            result = try raw.withStatement("PRAGMA \(name)") { row in
+                guard try row.step(), let column = sqlite3_column_name(row.handle, 0) else { return SQLResult() }
+                let isText = sqlite3_column_type(row.handle, 0) == SQLITE_TEXT
+                let value: SQLValue = isText ? .text(row.text(at: 0)) : .integer(row.integer(at: 0))
+                return SQLResult(columns: [String(cString: column)], rows: [[value]])
+            }
+        case .foreignKeyCheck(let table):
+            try requireNoViolation(in: table)
+            result = SQLResult(columns: ["table", "rowid", "parent", "fkid"])
+        }
+        let columns = result.columns.count
+        try count(bytes: 32 * columns, memory: ResultMemory.row + ResultMemory.column * columns)
+        result.declaredTypes = result.columns.map { _ in nil }
+        return result
+    }
+
+    /// Throws if a row of a table, or of any table, violates a foreign key.
+    private func requireNoViolation(in table: String?) throws {
+        var first: ForeignKeyViolation?
+        do {
+            try ForeignKeyViolation.forEach(in: table, on: raw) { violation in
+                first = violation
+                return false
+            }
+        } catch let failure as SQLiteFailure where failure.isRefusal {
+            throw SQLError(.invalid, failure.description)
+        }
+        guard let first else { return }
+        throw SQLError(
+            .constraint, "PRAGMA foreign_key_check has failed: \(first); send it alone to list all violations")
     }
 
     /// Runs a statement under the frame's rules for `DROP TABLE`, if `table` is not nil.
@@ -617,6 +707,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         }
         guard try prepared.bind(&positional, named) else { throw lastError() }
         var result = SQLResult()
+        let refusesInvalidText = version.refusesInvalidText
         // A step may compile the statement again.
         call.findings.writes = 0
         if !rules.isQuery { call.progressCalls = 0 }
@@ -639,7 +730,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             var row: [SQLValue] = []
             row.reserveCapacity(result.columns.count)
             for column in 0..<Int32(result.columns.count) {
-                guard let (value, bytes) = prepared.value(at: column) else { throw lastError() }
+                guard let (value, bytes) = try prepared.value(at: column, refusesInvalidText: refusesInvalidText) else {
+                    throw lastError()
+                }
                 try count(bytes: 8 + bytes, memory: ResultMemory.bytes(of: value))
                 row.append(value)
             }
@@ -702,7 +795,11 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             try checkSchema(after: found, before)
             steps += try checkExpansion(after: found, before)
             if before.concernsStatistics {
-                try Statistics.prune(on: raw)
+                if version.hasExactCounters, let inputs = CommandInputs.current {
+                    try inputs.hideChanges(on: raw) { try Statistics.prune(on: raw) }
+                } else {
+                    try Statistics.prune(on: raw)
+                }
                 try reloadStatistics()
             }
             call.steps += steps
@@ -986,7 +1083,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         changesOfClient = inputs.changes
         defer {
             sqlite3_set_last_insert_rowid(handle, 0)
-            changesOfClient = 0
+            changesOfClient = nil
         }
         return try run()
     }
@@ -1008,6 +1105,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         let current = CommandInputs(
             Randomness(seed: inputs.seed, key: key), wallClock: .milliseconds(inputs.time), changes: inputs.changes,
             on: handle)
+        current.refusesTotalChanges = version.hasExactCounters
         return try CommandInputs.$current.withValue(current, operation: body)
     }
 

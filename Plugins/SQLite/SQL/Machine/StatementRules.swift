@@ -9,6 +9,7 @@ import GRDBSQLite
 /// only at a new version of the state machine (rule C10).
 struct StatementRules {
     let isQuery: Bool
+    var version = SQLVersion.latest
 
     /// Functions whose results depend only on their arguments, or on the entry: time, chance and counters.
     private static let functions = words(
@@ -60,6 +61,13 @@ struct StatementRules {
         recursive_triggers secure_delete
         """)
 
+    /// Pragmas that return the value in effect when they are set, also if that is not the requested one.
+    private static let reportingPragmas = words(
+        """
+        analysis_limit busy_timeout hard_heap_limit journal_mode journal_size_limit locking_mode mmap_size \
+        secure_delete soft_heap_limit threads wal_autocheckpoint
+        """)
+
     private static let off = words("0 off false no")
 
     private static func words(_ text: String) -> Set<String> { Set(text.split(separator: " ").map(String.init)) }
@@ -87,27 +95,20 @@ struct StatementRules {
     private static let ownTables = words("sqlite_master sqlite_schema sqlite_temp_master sqlite_temp_schema")
         .union(VirtualTables.pragmas.map { "pragma_\($0)" })
 
-    /// The column of each table that queries see as NULL. The numbers of pages differ between members, and the records
-    /// have the results of other clients.
-    private static let maskedColumns = [
-        "sqlite_master": "rootpage", "sqlite_schema": "rootpage", RecordTable.name: "value",
-    ]
+    /// The column of the framework's records that queries must not read, because it has the results of other clients.
+    private static let secretColumn = "value"
 
     /// Returns the reason why a query must not join its tables as it does; nil if it may.
     ///
     /// Before 3.54, SQLite does not report the columns of `USING` and `NATURAL JOIN` to the authorizer, which so cannot
-    /// mask them. The text of the query suffices, because no command can create a view that names such a table.
+    /// deny them. The text of the query suffices, because no command can create a view that names such a table.
     func obstacle(toJoinsOf statement: StatementOutline) -> String? {
         let isNatural = statement.names.contains { !$0.isText && $0.key.elementsEqual("natural".utf8) }
-        guard isQuery, isNatural || !statement.joinColumns.isEmpty else { return nil }
-        for name in statement.names {
-            let table = String(decoding: name.key, as: UTF8.self)
-            guard let column = Self.maskedColumns[table],
-                isNatural || statement.joinColumns.contains([UInt8](column.utf8))
-            else { continue }
-            return "a query that names \(table) must not use NATURAL JOIN or USING (\(column)): join with ON"
-        }
-        return nil
+        let (table, column) = (RecordTable.name, Self.secretColumn)
+        guard isQuery, isNatural || statement.joinColumns.contains([UInt8](column.utf8)),
+            statement.names.contains(where: { $0.key.elementsEqual(table.utf8) })
+        else { return nil }
+        return "a query that names \(table) must not use NATURAL JOIN or USING (\(column)): join with ON"
     }
 
     /// Returns whether a statement writes, by its first word. Such a query fails before it is compiled: this member
@@ -127,6 +128,16 @@ struct StatementRules {
 
     // MARK: The authorizer
 
+    /// A pragma whose result the connection computes, because SQLite's would be wrong or differ between members.
+    enum EmulatedPragma {
+        /// `foreign_key_check` in a command, for one table or for all.
+        case foreignKeyCheck(table: String?)
+        /// The values that the call has set. A read-only connection has neither.
+        case foreignKeys, deferForeignKeys
+        /// A setting that is ignored. The result is the value that stays in effect.
+        case ignored(name: String)
+    }
+
     /// The facts about one statement that the authorizer has seen.
     struct Findings {
         var changesSchema = false
@@ -138,13 +149,17 @@ struct StatementRules {
         var droppedView: String?
         var createdTable: String?
         var droppedTable: String?
+        /// The reported deletes from `droppedTable`: one for the drop, and one if SQLite deletes its rows first.
+        var deletesFromDroppedTable = 0
         var createsVirtualTable = false
         var builtIndexes: Set<String> = []
         var dropsVirtualTable = false
         /// Whether the statement names the column of a virtual table that has the name of a virtual table.
         var namesTableColumn = false
         var selects = false
+        var callsChanges = false
         var usesPragma = false
+        var emulatedPragma: EmulatedPragma?
         /// Whether the statement itself is a pragma. Other statements may run one through a virtual table.
         var isPragma = false
         /// The meaning of the statement, if SQLite does not run it.
@@ -184,7 +199,10 @@ struct StatementRules {
         switch action.code {
         case SQLITE_READ:
             // SQLite does not report every read, so `obstacle(toJoinsOf:)` and `checkHiddenColumns` complete this.
-            if isQuery, Self.maskedColumns[names.first] == names.second { return SQLITE_IGNORE }
+            if isQuery, names == (RecordTable.name, Self.secretColumn) { return found.deny(.notAllowed, Self.records) }
+            if isQuery, sqlite3_stricmp(names.first, "pragma_data_version") == 0 {
+                return found.deny(.notAllowed, Self.dataVersion)
+            }
             if virtual.contains(names.first), virtual.contains(names.second) {
                 found.namesTableColumn = true
             }
@@ -195,6 +213,7 @@ struct StatementRules {
             // and to shadow tables when a connection first uses a virtual table, and members do that at different
             // times.
             if names.first != "sqlite_master", !virtual.isShadow(names.first) { found.writes += 1 }
+            if action.code == SQLITE_DELETE, names.first == found.droppedTable { found.deletesFromDroppedTable += 1 }
             guard found.writes > 2500 else { return SQLITE_OK }
             return found.deny(.limit, Self.manyWrites)
         case SQLITE_RECURSIVE, SQLITE_ANALYZE:
@@ -220,6 +239,7 @@ struct StatementRules {
         case SQLITE_FUNCTION:
             // `ALTER TABLE` calls internal functions, which statements cannot call.
             if found.alteredTable != nil, names.second.hasPrefix("sqlite_") { return SQLITE_OK }
+            if sqlite3_stricmp(names.second, "changes") == 0 { found.callsChanges = true }
             reason = obstacle(toFunction: names.second)
         case SQLITE_PRAGMA:
             found.usesPragma = true
@@ -269,17 +289,25 @@ struct StatementRules {
                 return found.deny(error.code, error.message)
             }
             return SQLITE_IGNORE
+        case ("foreign_keys", nil) where isQuery, ("defer_foreign_keys", nil) where isQuery:
+            guard found.isPragma else {
+                let reason = "the table pragma_\(name) does not know your connection: use the statement PRAGMA \(name)"
+                return found.deny(.notAllowed, reason)
+            }
+            found.emulatedPragma = name == "foreign_keys" ? .foreignKeys : .deferForeignKeys
+            return SQLITE_IGNORE
+        case ("data_version", _) where found.isPragma && isQuery:
+            return found.deny(.notAllowed, Self.dataVersion)
         case ("foreign_key_check", _) where found.isPragma && !isQuery:
-            // A rebuild ends with it. Its rows come in any order, and a new violation is refused in any case.
+            // A rebuild ends with it. SQLite visits the tables in an order that differs between members.
+            if version.checksForeignKeysOnRequest, pragma.isOnMain {
+                found.emulatedPragma = .foreignKeyCheck(table: pragma.second)
+            }
             return SQLITE_IGNORE
-        case ("journal_mode", "wal") where pragma.isOnMain:
-            // That is the mode already, so SQLite only returns it.
-            return isQuery ? SQLITE_OK : SQLITE_IGNORE
-        case (_, _?) where Self.tuningPragmas.contains(name):
-            return SQLITE_IGNORE
-        case (_, let value?) where Self.unsupportedPragmas.contains(name) && Self.off.contains(value):
-            return SQLITE_IGNORE
-        case ("locking_mode", "normal"), ("encoding", "utf-8"), ("encoding", "utf8"):
+        case (_, let value?) where Self.isIgnored(name, setTo: value):
+            // Only the mode is certain to be the same on every member.
+            let reports = isQuery || name == "journal_mode" && version.reportsJournalMode
+            if reports, Self.reportingPragmas.contains(name) { found.emulatedPragma = .ignored(name: name) }
             return SQLITE_IGNORE
         case ("optimize", _) where found.isPragma:
             // It would analyse the tables that this member's connection has used, so the statistics would diverge.
@@ -310,6 +338,14 @@ struct StatementRules {
         }
     }
 
+    /// Returns whether a setting can be ignored, because it only tunes the connection or is in effect already.
+    private static func isIgnored(_ pragma: String, setTo value: String) -> Bool {
+        switch (pragma, value) {
+        case ("locking_mode", "normal"), ("encoding", "utf-8"), ("encoding", "utf8"): true
+        default: tuningPragmas.contains(pragma) || unsupportedPragmas.contains(pragma) && off.contains(value)
+        }
+    }
+
     // MARK: Reasons for what the authorizer does not see
 
     /// Returns the rule behind an error of SQLite; nil for an ordinary error.
@@ -326,6 +362,10 @@ struct StatementRules {
     }
 
     static let queryWrites = "a query must not write: send the statement as a command"
+    static let records =
+        "the values of \(RecordTable.name) belong to the framework: skip the tables whose names begin with sqlite_"
+    static let dataVersion =
+        "data_version would not show changes, because each query may get another connection: keep a counter in a table"
     static let loadAdvice = "to load a whole database, give its file to the command restore, as in raftd restore"
     static let localTime =
         "the modifiers localtime and utc are not allowed, because hosts have different time zones"

@@ -48,6 +48,10 @@ struct ResultDigest: Hashable, Sendable {
     mutating func add(_ result: SQLResult) {
         var bytes: [UInt8] = []
         SQLFormat.append(to: &bytes) { $0.write([result]) }
+        add(bytes: bytes)
+    }
+
+    mutating func add(bytes: some Sequence<UInt8>) {
         for byte in bytes { value = (value ^ UInt64(byte)) &* 0x100_0000_01b3 }
     }
 }

@@ -20,6 +20,7 @@ import RaftCore
 /// | statement | the text, a list of values, a list of names with values in the order of the names' bytes |
 /// | output, answer | a list of results |
 /// | result | the columns, the count of rows, their values, the changes, the last row id |
+/// | changes | a signed number; -1 minus its value if a change of the schema has set `changes()` of a connection |
 /// | columns | a list of names; unless it is empty, a list of declared types, with an empty text for none |
 /// | value | 0 (NULL); 1 and a signed number; 2 and 8 bytes, little-endian; 3 and a text; 4 and bytes |
 enum SQLFormat {
@@ -127,7 +128,7 @@ extension ByteWriter {
             }
             write(count: result.rows.count)
             for row in result.rows { for value in row { write(value) } }
-            write(signed: Int64(result.changes))
+            write(signed: result.implicitChanges.map { ~$0 } ?? Int64(result.changes))
             write(signed: result.lastRowID)
         }
     }
@@ -253,9 +254,11 @@ extension ByteReader {
                 guard !columns.isEmpty else { throw reader.malformed("has rows without columns") }
                 return try columns.map { _ in try reader.readValue() }
             }
+            let changes = try reader.readSigned()
             var result = SQLResult(
-                columns: columns, rows: rows, changes: Int(clamping: try reader.readSigned()),
+                columns: columns, rows: rows, changes: Int(clamping: max(0, changes)),
                 lastRowID: try reader.readSigned())
+            result.implicitChanges = changes < 0 ? ~changes : nil
             result.declaredTypes = types.map { $0.isEmpty ? nil : $0 }
             return result
         }

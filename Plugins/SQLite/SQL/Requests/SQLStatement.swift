@@ -63,6 +63,9 @@ public struct SQLResult: Hashable, Sendable, Codable {
     public var changes: Int
     /// The value of `last_insert_rowid()` after the statement. It is 0 at the start of each batch.
     public var lastRowID: Int64
+    /// The value that a change of the schema has given to `changes()` on a ``ReplicatedConnection``; nil if it has left
+    /// that alone. For example, `DROP TABLE` deletes the rows of a parent first.
+    var implicitChanges: Int64?
 
     private enum CodingKeys: CodingKey { case columns, rows, changes, lastRowID }
 
@@ -72,5 +75,8 @@ public struct SQLResult: Hashable, Sendable, Codable {
         self.changes = changes
         self.lastRowID = lastRowID
     }
+
+    /// Creates the result of a pragma that is on or off.
+    init(flag name: String, isOn: Bool) { self.init(columns: [name], rows: [[.integer(isOn ? 1 : 0)]]) }
 }
 #endif

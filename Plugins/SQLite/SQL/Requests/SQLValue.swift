@@ -7,7 +7,7 @@ public enum SQLValue: Hashable, Sendable {
     case integer(Int64)
     /// A floating-point number. SQLite stores a NaN as NULL.
     case real(Double)
-    /// A text. In a row, bytes that are not valid UTF-8 are replaced with U+FFFD.
+    /// A text. A statement fails if it would return one that is not valid UTF-8.
     case text(String)
     case blob([UInt8])
 }

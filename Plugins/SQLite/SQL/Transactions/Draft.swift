@@ -162,6 +162,9 @@ final class Draft: @unchecked Sendable {
     private let isLogLarge = Atomic(false)
     /// Whether the last applied entry had a key for random values, so that all members can read one in a command.
     private let usesKeys = Atomic(false)
+    /// The version of the last applied entry, under which a draft begins. If a later version begins before its command,
+    /// the later rules judge that command, and a transaction whose results then differ has a conflict.
+    private let version = Atomic(SQLVersion.latest.number)
 
     /// - Parameter file: Returns the file of the database, or throws while it is not open.
     init(limits: SQLConnection.Limits, file: @escaping @Sendable () throws -> FileIntegrity) {
@@ -221,10 +224,13 @@ final class Draft: @unchecked Sendable {
         body()
     }
 
-    // MARK: Random values
+    // MARK: Versions and random values
 
-    /// Records the feature level of an applied entry. A leader applies its term's first entry before any draft.
-    func observe(_ entry: EntryPosition) { usesKeys.store(entry.randomKey != nil, ordering: .releasing) }
+    /// Records the versions of an applied entry. A leader applies its term's first entry before any draft.
+    func observe(_ entry: EntryPosition) {
+        usesKeys.store(entry.randomKey != nil, ordering: .releasing)
+        version.store(entry.version, ordering: .releasing)
+    }
 
     /// Returns a key for the random values of a draft; nil while members of release 0.1.0 may apply its command.
     func makeKey() -> RandomKey? { usesKeys.load(ordering: .acquiring) ? .random() : nil }
@@ -405,6 +411,7 @@ final class Draft: @unchecked Sendable {
     private func begin(_ open: Open, availableBytes: Int) throws -> Int64 {
         rollback()
         open.meter = WriteMeter(quota: availableBytes)
+        open.connection.version = SQLVersion(version.load(ordering: .acquiring))
         // Resets the peaks of memory, which are older than this draft.
         try? open.connection.checkMemory()
         try open.writer.begin()

@@ -137,7 +137,7 @@ actor OpenTransaction {
         }
     }
 
-    private func read<Value: Sendable>(_ body: (SQLConnection) throws -> Value) async throws -> Value {
+    private func read<Value: Sendable>(_ query: (SQLConnection) throws -> Value) async throws -> Value {
         try await perform {
             if case .new = phase {
                 try await pinSnapshot()
@@ -146,13 +146,21 @@ actor OpenTransaction {
                 try await node.read(.stale) { _ throws in }
             }
             switch phase {
-            case .writing(let lock): return try await holding(lock) { try machine.draft.read(after: writes, body) }
+            case .writing(let lock): return try await holding(lock) { try readDraft(query) }
             case .reading(let snapshot):
                 let connection = snapshot.loan.connection
                 defer { if !connection.raw.isInTransaction { abort(SQLError(aborted: "its snapshot was lost")) } }
-                return try cancellation.run { try snapshot.loan.file.recordingCorruption { try body(connection) } }
+                return try machine.database.queryQuota.run {
+                    try cancellation.run { try snapshot.loan.file.recordingCorruption { try query(connection) } }
+                }
             default: throw Draft.cancelled
             }
+        }
+    }
+
+    private func readDraft<Value>(_ query: (SQLConnection) throws -> Value) throws -> Value {
+        try machine.draft.read(after: writes) { connection in
+            try machine.database.queryQuota.run { try query(connection) }
         }
     }
 
@@ -222,7 +230,7 @@ actor OpenTransaction {
         guard snapshot.base != writes.transaction.base else { return }
         guard let reads = snapshot.reads else { throw SQLError.conflict }
         for (statement, inputs, digest) in reads {
-            let repeated = try machine.draft.read(after: writes) { connection -> ResultDigest? in
+            let repeated = try readDraft { connection -> ResultDigest? in
                 do { return ResultDigest(of: try connection.query(statement, with: inputs)) } catch let error
                     as SQLError where error.code == .invalid
                 {

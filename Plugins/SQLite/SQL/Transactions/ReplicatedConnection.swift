@@ -236,13 +236,13 @@ public actor ReplicatedConnection {
         case .write: return try await write(statement, as: role)
         case .foreignKeys(nil):
             try await open?.touch()
-            return SQLResult(columns: ["foreign_keys"], rows: [[.integer(state.foreignKeys == false ? 0 : 1)]])
+            return SQLResult(flag: "foreign_keys", isOn: state.foreignKeys != false)
         case .foreignKeys(let areOn):
             // As in SQLite, it does nothing within a transaction.
             if let open { try await open.touch() } else { state.foreignKeys = areOn }
         case .deferForeignKeys(nil):
             try await open?.touch()
-            return SQLResult(columns: ["defer_foreign_keys"], rows: [[.integer(state.defersForeignKeys ? 1 : 0)]])
+            return SQLResult(flag: "defer_foreign_keys", isOn: state.defersForeignKeys)
         case .deferForeignKeys(let isOn?):
             try await open?.touch()
             // Turning it off forgets the deferred violations, which every member must do at this point.
@@ -296,17 +296,22 @@ public actor ReplicatedConnection {
     private func query(_ statement: SQLStatement) async throws -> SQLResult {
         if let open { return try await open.query(statement, after: state) }
         let inputs = SQLTransaction.Inputs(state)
-        return try await node.read(reads) { try $0.query(statement, with: inputs) }
+        let (result, resetsDeferral) = try await node.read(reads) { reader in
+            let result = try reader.query(statement, with: inputs)
+            // In SQLite, the query would have been a transaction of its own, whose end turns the pragma off.
+            return (result, inputs.defersForeignKeys && reader.connection.beginsTransaction(statement.sql))
+        }
+        if resetsDeferral { state.defersForeignKeys = false }
+        return result
     }
 
     private func write(_ statement: SQLStatement, as role: ClientRole) async throws -> SQLResult {
         if role < .operate { try require(SQLiteMachine.traits(of: SQLBatch([statement], time: 0)).role, has: role) }
-        // Other statements leave `changes()` as it is.
         let countsRows = StatementOutline.changesRows(statement.sql)
         do {
-            let result = try await writeOrRollBack(statement)
+            var result = try await writeOrRollBack(statement)
             state.lastRowID = result.lastRowID
-            state.changes = countsRows ? Int64(result.changes) : state.changes
+            state.changes = countsRows ? Int64(result.changes) : result.implicitChanges.take() ?? state.changes
             return result
         } catch let error as SQLError where error.code == .constraint && countsRows {
             state.changes = 0

@@ -19,7 +19,7 @@ struct KeptData {
     /// Unpacks the files of one source.
     /// - Parameter name: A name in the script's table `KEPT`.
     init(_ name: String, _ source: Source = .directory, of release: String = "0.1.0") async throws {
-        module = ["storage-sqlite": "keyvalue", "sql-limits": "sql"][name] ?? name
+        module = ["storage-sqlite": "keyvalue", "sql-limits": "sql", "sql-counters": "sql"][name] ?? name
         program = ["second": "StockDaemon", "raffle": "KeptDaemon", "ledger": "KeptDaemon"][name] ?? "raftd"
         let storage = name == "storage-sqlite" ? "sqlite" : "lmdb"
         cluster = try ProcessCluster.make(size: 1, program: program, storages: [storage])
