@@ -83,6 +83,7 @@ RULES = {
     "random values": "SELECT random(), hex(randomblob(3)), hex(randomblob(20)), random()",
     "time": "SELECT datetime('now'), strftime('%f', 1800077221.5224843, 'unixepoch')",
     "infinity": "INSERT INTO fact VALUES ('infinity', 9e999), ('no number', 9e999 - 9e999) RETURNING quote(value)",
+    "invalid text": "SELECT CAST(x'ff' AS TEXT)",
     "line ends": "INSERT INTO fact VALUES ('line ends', 'a\r\nb');\r\nSELECT hex('\r\n');\r\n",
     "counters": "INSERT INTO fact VALUES ('counters', changes() || ' ' || total_changes() || ' ' || last_insert_rowid())",
     "check without a violation": "PRAGMA foreign_key_check",
@@ -125,7 +126,7 @@ TRANSACTION = [
     "BEGIN IMMEDIATE",
     "INSERT INTO applied (name) VALUES ('transaction') RETURNING number",
     "INSERT INTO child VALUES (4)",
-    "INSERT INTO fact VALUES ('transaction', random() || ' ' || changes() || ' ' || total_changes())",
+    "INSERT INTO fact VALUES ('transaction', random() || ' ' || changes())",
     "COMMIT",
     "INSERT INTO fact VALUES ('connection', random() || ' ' || changes() || ' ' || last_insert_rowid())",
 ]

@@ -29,8 +29,8 @@ extension RealProcesses {
             try await KeptOutcomes.expectAgain("sql-limits", from: source, of: release)
         }
 
-        /// Release 0.1.0 wrote this log after its kept data was sealed. It has `changes()` in triggers and after changes
-        /// of the schema, on a connection and in a transaction, and a result that is not UTF-8.
+        /// Release 0.1.0 wrote this log after its kept data was sealed. It has `changes()` in triggers and after
+        /// schema changes, on a connection and in a transaction, and a result that is not UTF-8.
         @Test(
             "SQL that version 2 answers differently keeps its results in entries of version 1 (C10)", .slow,
             .enabled(if: replayable.contains("0.1.0")), arguments: [KeptData.Source.directory, .archive])

@@ -12,7 +12,7 @@ protocol Library {
 extension Library { static var fingerprint: UInt64 { UInt64(number) } }
 enum Old: Library { static var number: Int { 1 } }
 enum New: Library { static var number: Int { 2 } }
-/// The same version of a library, with other results.
+/// Another build of one version of a library, with other results.
 enum Rebuilt<Original: Library>: Library {
     static var number: Int { Original.number }
     static var fingerprint: UInt64 { .max }

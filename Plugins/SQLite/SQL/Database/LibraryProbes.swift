@@ -3,8 +3,8 @@ import GRDBSQLite
 
 /// Expressions whose results differ between builds of one version of SQLite (rule C17).
 ///
-/// A compiler may fuse a multiplication and an addition, which then rounds once instead of twice. Older versions convert
-/// numbers with `long double`, whose size depends on the architecture. And options of the build change `LIKE`.
+/// A compiler may fuse a multiplication and an addition, which then rounds once instead of twice. Older versions
+/// convert numbers with `long double`, whose size depends on the architecture. And build options change `LIKE`.
 ///
 /// Clusters have recorded the hash of the results, so **the probes and the hash must never change**: every upgraded
 /// member would halt.
