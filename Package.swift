@@ -218,7 +218,7 @@ let development: [Target] = [
     tests("CoreFaultTests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
     tests("CoreDriverTests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
     tests("CoreApplyTests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
-    tests("CoreAPITests", in: "Consensus", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreAPITests", in: "Consensus", ["RaftTesting", "CoreTestHelpers", "TestHelpers"]),
     tests("RaftSupervisorTests", in: "Consensus", ["RaftSupervisor", "CoreTestHelpers", "TestHelpers"]),
 
     tests("RaftFilesTests", in: "Storage", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),

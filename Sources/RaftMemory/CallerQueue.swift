@@ -6,25 +6,13 @@ import Synchronization
 ///
 /// A thread that schedules a job while none runs, runs it, and also the jobs that other threads add meanwhile. All
 /// nodes of a `MemoryNetwork` share one queue, so that a command goes from the caller to the followers and back in one
-/// thread. After some rounds a task of the concurrency pool takes over, so that no caller is kept for ever.
+/// thread. After some rounds the queue's own thread takes over, so that no caller is kept for ever. A task would not
+/// do: it waits while the pool is busy, and heartbeats must not.
 final class CallerQueue: TimedQueue {
-    private let queue: JobQueue
+    private let queue = JobQueue()
     private let alarms = AlarmThread(name: "raft-alarm")
 
-    init() {
-        let (stream, relief) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-        let queue = JobQueue(relief: relief)
-        self.queue = queue
-        // `deinit` finishes the stream, which ends the task.
-        Task {
-            for await _ in stream { queue.work() }
-        }
-    }
-
-    deinit {
-        queue.relief.finish()
-        alarms.stop()
-    }
+    deinit { alarms.stop() }
 
     func schedule(_ job: any Job) { queue.schedule(job) }
 
@@ -40,7 +28,7 @@ final class CallerQueue: TimedQueue {
 
 /// The jobs of a `CallerQueue`.
 ///
-/// Alarms and the task that takes over hold this object and not the queue, so that releasing the queue stops them. A
+/// Alarms and the thread that takes over hold this object and not the queue, so that releasing the queue stops them. A
 /// weak reference to the queue would make each retain of it slow.
 private final class JobQueue: Sendable {
     private struct State {
@@ -51,13 +39,11 @@ private final class JobQueue: Sendable {
     /// The number of rounds after which another thread takes over.
     private static let maximumRounds = 64
 
-    let relief: AsyncStream<Void>.Continuation
+    private let relief = WorkerThread(name: "raft-driver")
     private let state = Mutex(State())
     /// The jobs of the present round. Empty between rounds. Safe because only `work` uses it, and `State.isRunning`
-    /// admits one thread at a time to `work`, until that thread yields to the task.
+    /// admits one thread at a time to `work`, until that thread hands over to `relief`.
     @exclusivity(unchecked) nonisolated(unsafe) private var running: [any Job] = []
-
-    init(relief: AsyncStream<Void>.Continuation) { self.relief = relief }
 
     func schedule(_ job: any Job) {
         if append(job) { work() }
@@ -73,7 +59,7 @@ private final class JobQueue: Sendable {
         }
     }
 
-    /// Runs the queued jobs. Called by the thread that found the queue idle, or by the task that takes over.
+    /// Runs the queued jobs. Called by the thread that found the queue idle, or by the one that takes over.
     func work() {
         for _ in 0..<Self.maximumRounds {
             let isIdle = state.withLock { state in
@@ -89,7 +75,7 @@ private final class JobQueue: Sendable {
             // Cheaper than `removeAll(keepingCapacity:)` for one or two jobs.
             while !running.isEmpty { running.removeLast() }
         }
-        relief.yield()
+        relief.schedule { self.work() }
     }
 }
 

@@ -192,6 +192,7 @@ final class MemoryTransport: Transport {
         /// Whether both ends have the same cluster identity (rule M9).
         var isShared = false
 
+        @inline(__always)
         func carries(_ envelope: Envelope) -> Bool {
             guard let ends, envelope.from == ends.own, isShared || envelope.isFormation else { return false }
             return envelope.to.incarnation == ends.other.incarnation || envelope.to.incarnation == .unknown
@@ -235,14 +236,12 @@ final class MemoryTransport: Transport {
                 state.changes = changes
                 state.routes = []
             }
-            let route: Route
-            if let known = state.routes.first(where: { $0.id == envelope.to.id }) {
-                route = known
-            } else {
-                route = findRoute(to: envelope.to.id, state)
-                state.routes.append(route)
+            let id = envelope.to.id
+            let position = state.routes.indices.first { state.routes[$0].id == id } ?? state.routes.count
+            if position == state.routes.count {
+                state.routes.append(findRoute(to: id, state))
             }
-            return route.carries(envelope) ? route.receiver : nil
+            return state.routes[position].carries(envelope) ? state.routes[position].receiver : nil
         }
         receiver?.received(one: envelope)
     }
@@ -291,8 +290,10 @@ struct MemoryEnvironment: RuntimeEnvironment {
     let serialQueue: CallerQueue
 
     var driverQueue: any TimedQueue { serialQueue }
+    var callerPool: (any CallerPool)? { CooperativePool(hasLargeStacks: WorkerThread.hasDefaultStack) }
     func now() -> Instant { Instant(nanoseconds: MonotonicClock.nanoseconds()) }
     var readClock: @Sendable () -> UInt64 { MonotonicClock.nanoseconds }
+    var readTick: (@Sendable () -> UInt64)? { MonotonicClock.tick }
     func random() -> UInt64 { RandomSource.next() }
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue {
         switch purpose {

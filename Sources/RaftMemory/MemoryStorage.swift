@@ -16,7 +16,8 @@ public final class MemoryStorage: LogStorage {
         /// Consecutive batches. The first may begin at or below the base.
         var batches: [EntryBatch] = []
 
-        var lastIndex: LogIndex { batches.last?.lastIndex ?? base.index }
+        @inline(__always)
+        var lastIndex: LogIndex { batches.isEmpty ? base.index : batches[batches.count - 1].lastIndex }
         var bounds: LogBounds { LogBounds(base: base.index, last: lastIndex, snapshot: snapshot?.last) }
 
         /// Appends a batch of the common kind: entries that follow the last one, with or without a hard state.

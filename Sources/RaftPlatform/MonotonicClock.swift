@@ -9,6 +9,9 @@ package enum MonotonicClock {
     package static func nanoseconds() -> UInt64 {
         read(Platform.continuousClock)
     }
+
+    /// Returns a number that changes at each tick of the system's timer. That is several times cheaper than the time.
+    package static func tick() -> UInt64 { read(Platform.coarseClock) }
 }
 
 /// The time of day, for timestamps that people read. It can jump, so do not use it for deadlines or to order events.

@@ -24,6 +24,9 @@ package final class WorkerThread: Sendable {
 
     private let queue: Monitor<Queue>
 
+    /// Whether its stack has the size that all threads get by default, such as those of Swift concurrency.
+    package static var hasDefaultStack: Bool { Platform.startsThreadsWithDefaultStack }
+
     /// Starts the thread. `ps -L` and debuggers show the first 15 bytes of its name.
     package init(name: String) {
         let queue = Monitor(Queue())

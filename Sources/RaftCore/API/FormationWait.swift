@@ -39,6 +39,16 @@ extension Raft {
         formation.setDeadline(host.environment.now() + timeout.nanoseconds)
     }
 
+    /// Waits for a cluster that is being formed, before a call that cannot be retried.
+    /// - Returns: False if there is none. The driver then rejects the call, and says why.
+    /// - Throws: The error with which the call fails.
+    func waitUntilFormed() async throws(RaftError) -> Bool {
+        guard driver.observer.membership.isEmpty else { return true }
+        guard formation.isForming else { return false }
+        try await waitForFormation(after: RaftError(.notFormed, "the cluster waits for its first members"))
+        return true
+    }
+
     /// Returns when a call that has failed with `rejection` can be retried, because the cluster is formed now.
     /// - Throws: The error with which the call fails.
     @inline(never)

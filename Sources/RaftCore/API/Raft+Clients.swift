@@ -38,7 +38,7 @@ extension Raft {
     ///   - isRemote: Whether a node that does not lead rejects the command, and does not forward it (rule W11).
     package func propose(
         encoded payload: [UInt8], traits: CommandTraits? = nil, as call: SessionRequest? = nil,
-        trace: TraceContext? = nil, isRemote: Bool = false,
+        trace: TraceContext? = nil, isRemote: Bool = false, by caller: Caller = .other,
         completion: @escaping CallbackProposal<Machine.Output>.Completion
     ) {
         do throws(RaftError) {
@@ -47,7 +47,8 @@ extension Raft {
             host.mailbox.post(
                 proposal: CallbackProposal(
                     payload: payload, traits: traits, session: call, trace: trace,
-                    isRemote: isRemote || call?.isInClientSession == true, completion: completion))
+                    isRemote: isRemote || call?.isInClientSession == true, completion: completion),
+                by: caller)
         } catch {
             completion(.failure(error))
         }

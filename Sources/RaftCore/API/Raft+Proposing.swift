@@ -14,8 +14,15 @@ extension Raft: Replicated {
     /// so its outcome is *unknown* (rule W13).
     ///
     /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may still be applied (rule W1).
+    @inlinable
     public func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
-        try await propose(command, requiredTerm: nil)
+        let (payload, traits) = try encode(command)
+        guard !hasSpans else { return try await propose(payload, traits: traits, requiredTerm: nil) }
+        do {
+            return try await TaskProposal<Machine.Output>(payload, traits: traits).run(in: mailbox)
+        } catch {
+            return try await propose(payload, traits: traits, requiredTerm: nil, after: error)
+        }
     }
 
     /// Proposes `command` only if it can be appended in this term. Use it for a decision that is based on a leader's
@@ -25,43 +32,64 @@ extension Raft: Replicated {
     /// - Throws: `RaftError` of code `termChanged` if the node is in another term, or has lost the command with its
     ///   leadership, and `notLeader` if it does not lead. In both cases the command is not applied.
     public func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output {
-        try await propose(command, requiredTerm: term)
+        let (payload, traits) = try encode(command)
+        return try await propose(payload, traits: traits, requiredTerm: term)
     }
 
-    private func propose(_ command: Machine.Command, requiredTerm: Term?) async throws(RaftError) -> Machine.Output {
-        let (payload, traits) = try encode(command)
-        // Most calls have no span, and skip the extra function.
-        guard tracer.hasSpans else { return try await propose(payload, traits: traits, requiredTerm: requiredTerm) }
-        return try await traced(.propose) { trace throws(RaftError) in
-            try await propose(payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
+    /// Proposes an encoded command within a span, and again if it came before its cluster was formed.
+    /// - Parameter failure: The error of an attempt that was made already.
+    @usableFromInline
+    func propose(
+        _ payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, after failure: (any Error)? = nil
+    ) async throws(RaftError) -> Machine.Output {
+        try await traced(.propose) { trace throws(RaftError) in
+            var failure = failure
+            while true {
+                if let failure {
+                    try await waitForFormation(after: failure as? RaftError ?? RaftError(.failed, "\(failure)"))
+                }
+                let proposal = TaskProposal<Machine.Output>(
+                    payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
+                do { return try await proposal.run(in: mailbox) } catch { failure = error }
+            }
         }
     }
 
-    private func propose(
-        _ payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext? = nil
-    ) async throws(RaftError) -> Machine.Output {
+    // MARK: Pipelining
+
+    @inlinable
+    public func submit(_ command: Machine.Command) async throws(RaftError) -> PendingOutput<Machine.Output> {
+        let (payload, traits) = try encode(command)
+        let proposal = hasSpans ? tracedSubmission(payload, traits: traits) : SubmittedProposal(payload, traits: traits)
+        if !proposal.post(ifReadyFor: window) {
+            try await post(whenReady: proposal)
+        }
+        return PendingOutput(of: proposal, in: mailbox)
+    }
+
+    @usableFromInline
+    func tracedSubmission(_ payload: [UInt8], traits: CommandTraits) -> SubmittedProposal<Machine.Output> {
+        SubmittedProposal(payload, traits: traits, tracedBy: tracer)
+    }
+
+    /// Posts a submitted command when the cluster is formed, and the window has capacity.
+    @usableFromInline
+    func post(whenReady proposal: SubmittedProposal<Machine.Output>) async throws(RaftError) {
         do {
-            let proposal = TaskProposal<Machine.Output>(
-                payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
-            return try await withTaskCancellationHandler {
-                try await withUnsafeThrowingContinuation { proposal.post(to: host.mailbox, resuming: $0) }
-            } onCancel: {
-                proposal.detachCaller()
+            try RaftError.checkCancellation()
+            // A retry after a rejection, as `propose` makes it, would let later commands overtake this one.
+            if !window.isOpen, try await waitUntilFormed() {
+                window.open()
+            }
+            while let signal = proposal.post(to: window) {
+                mailbox.endGathering()
+                _ = try await signal.waitUnlessCancelled()
             }
         } catch {
-            return try await proposeWhenFormed(
-                payload, traits: traits, requiredTerm: requiredTerm, trace: trace, after: error)
+            let error = error.code == .cancelled ? .cancelledBeforeSending : error
+            proposal.fail(error)
+            throw error
         }
-    }
-
-    /// Retries a proposal that came before its cluster was formed, or throws `error`. It is a function of its own, so
-    /// that its caller can be inlined.
-    @inline(never)
-    private func proposeWhenFormed(
-        _ payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext?, after error: any Error
-    ) async throws(RaftError) -> Machine.Output {
-        try await waitForFormation(after: error as? RaftError ?? RaftError(.failed, "\(error)"))
-        return try await propose(payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
     }
 
     // MARK: Idempotency keys
@@ -74,7 +102,7 @@ extension Raft: Replicated {
             while true {
                 do throws(RaftError) {
                     return try await CancellableCall<Machine.Output>.run(ifCancelled: .cancelledAfterSending) { call in
-                        propose(encoded: payload, traits: traits, as: .key(key), trace: trace) {
+                        propose(encoded: payload, traits: traits, as: .key(key), trace: trace, by: .task) {
                             call.complete(with: $0.map(\.output))
                         }
                     }
@@ -138,7 +166,7 @@ extension Raft: Replicated {
                             payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace, group: group,
                             output: outputs + proposals.count))
                 }
-                host.mailbox.post(proposals: proposals)
+                mailbox.post(proposals: proposals, by: .task)
             }
             var outcomes: [Result<Machine.Output, RaftError>] = []
             outcomes.reserveCapacity(proposals.count)
@@ -165,10 +193,7 @@ extension Raft: Replicated {
         var outcomes: [Result<Machine.Output, RaftError>] = []
         for (payload, traits) in commands {
             do throws(RaftError) {
-                let output = try await traced(.propose) { trace throws(RaftError) in
-                    try await propose(payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
-                }
-                outcomes.append(.success(output))
+                outcomes.append(.success(try await propose(payload, traits: traits, requiredTerm: requiredTerm)))
             } catch {
                 if Task.isCancelled, error.code == .cancelled {
                     throw outcomes.isEmpty ? error : .cancelledAfterSending
@@ -195,17 +220,27 @@ extension Raft: Replicated {
     }
 
     /// Encodes a command, and returns it with its traits (rule C9).
+    @inlinable
     func encode(_ command: Machine.Command) throws(RaftError) -> (payload: [UInt8], traits: CommandTraits) {
         let payload = try Machine.payload(of: command)
         // The commands of a wrapper are bytes, which another program may have encoded.
         guard !isWrapper else { return (payload, try check(payload)) }
-        try StateMachineRelease.checkSize(of: payload, atMost: maximumCommandBytes)
-        // A custom codec is trusted to decode what it has encoded. To check that would cost too much for each call.
-        if BinaryCoder.mayBeContainer(payload) { try Machine.requireDecodable(payload) }
+        if try needsDecoding(payload) {
+            try Machine.requireDecodable(payload)
+        }
         return (payload, Machine.traits(of: command))
     }
 
+    /// Returns whether `payload` must be decoded on trial, or throws if it is too large.
+    @usableFromInline
+    func needsDecoding(_ payload: [UInt8]) throws(RaftError) -> Bool {
+        try StateMachineRelease.checkSize(of: payload, atMost: maximumCommandBytes)
+        // A custom codec is trusted to decode what it has encoded. To check that would cost too much for each call.
+        return BinaryCoder.mayBeContainer(payload)
+    }
+
     /// Decodes a command on the caller's thread, so that the log never gets one that this node cannot decode (rule C9).
+    @usableFromInline
     func check(_ payload: [UInt8]) throws(RaftError) -> CommandTraits {
         try release.traits(of: payload, atMost: maximumCommandBytes)
     }

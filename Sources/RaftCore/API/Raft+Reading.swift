@@ -78,7 +78,7 @@ extension Raft {
             while true {
                 do throws(RaftError) {
                     return try await CancellableCall<Value>.run(ifCancelled: .cancelledWait) { call in
-                        read(guarantee, trace: trace) { result in
+                        read(guarantee, trace: trace, by: .task) { result in
                             // Nobody would get the result, and a reader's thread is scarce.
                             guard !call.isCancelled else { return call.complete(with: .failure(.cancelledWait)) }
                             call.complete(with: result.map(body))
@@ -96,11 +96,11 @@ extension Raft {
     /// - Parameter trace: The trace context of the caller.
     package func read(
         _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil, client: ReaderPool.Client = nil,
-        completion: @escaping @Sendable (Result<Machine, RaftError>) -> Void
+        by caller: Caller = .other, completion: @escaping @Sendable (Result<Machine, RaftError>) -> Void
     ) {
         let read = CallbackRead(guarantee.kind, trace: trace, mayAskLeader: true, completion: completion)
         read.client = client
-        host.mailbox.post(read: read)
+        mailbox.post(read: read, by: caller)
     }
 
     /// Reads, and also tells the callback why the state is recent enough.

@@ -20,13 +20,18 @@ import Synchronization
 public final class Raft<Machine: StateMachine>: Sendable {
     package let driver: Driver
     package let host: NodeHost
+    @usableFromInline let mailbox: Mailbox
     package let tracer: RaftTracer
+    /// Whether calls are traced.
+    @usableFromInline let hasSpans: Bool
     package let options: RaftOptions
     package let maximumCommandBytes: Int
     /// The versions of the state machine that this program knows.
     package let release: StateMachineRelease
     /// Whether the state machine delegates to another one, and its commands are bytes.
-    let isWrapper: Bool
+    @usableFromInline let isWrapper: Bool
+    /// The limit of the commands of ``submit(_:)`` that are in flight.
+    @usableFromInline let window: SubmissionWindow
     /// Whether reads get copies of the state machine. Otherwise they run on threads for readers (rule C13).
     package let readsCopies: Bool
     /// Whether the state machine keeps its state on disk.
@@ -70,7 +75,11 @@ public final class Raft<Machine: StateMachine>: Sendable {
         }
         probe?.created(with: arguments)
         driver.observer.probe = probe
+        mailbox = host.mailbox
         tracer = startup.tracer
+        hasSpans = tracer.hasSpans
+        // A command would overtake one that is heavy (rule C21).
+        window = SubmissionWindow(startup.options, before: mailbox, isSerial: release.hasHeavyCommands)
         store = opened.store
         crashes = opened.guards.crashes
         options = startup.options.options
@@ -302,13 +311,21 @@ public final class Raft<Machine: StateMachine>: Sendable {
             if let failure = failure(value) {
                 tracer.fail(span, because: failure, [.outcome("failed")])
             } else {
-                tracer.end(span, [.outcome("done")])
+                tracer.end(span, with: nil)
             }
             return value
         } catch {
-            tracer.fail(span, because: error.reasonForSpan, [.outcome("\(error.outcome)")])
+            tracer.end(span, with: error)
             throw error
         }
+    }
+}
+
+extension RaftTracer {
+    /// Ends the span of a call, which has failed unless `error` is nil.
+    func end(_ span: OpenSpan, with error: RaftError?) {
+        guard let error else { return end(span, [.outcome("done")]) }
+        fail(span, because: error.reasonForSpan, [.outcome("\(error.outcome)")])
     }
 }
 

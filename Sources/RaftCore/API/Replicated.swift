@@ -33,6 +33,15 @@ public protocol Replicated<Machine>: Sendable {
     ///   cancelled, `cancelled`, with the outcome *unknown* unless no command was submitted.
     func propose(batch commands: [Machine.Command]) async throws(RaftError) -> [Result<Machine.Output, RaftError>]
 
+    /// Submits `command` without waiting for its outcome, so that one task can keep many commands in flight.
+    ///
+    /// Commands that are submitted one after the other are applied in that order. Each has its own outcome, as in
+    /// ``propose(_:)``, and one that fails does not stop the later ones. The call waits while too many are in flight.
+    /// Default: waits for the outcome of each command.
+    ///
+    /// - Throws: `RaftError` if the command was not submitted: it cannot be encoded, or the task is cancelled.
+    func submit(_ command: Machine.Command) async throws(RaftError) -> PendingOutput<Machine.Output>
+
     /// Returns the state machine's answer to `query`, from a state that is as fresh as `guarantee` requires.
     func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer
 
@@ -50,6 +59,17 @@ public protocol Replicated<Machine>: Sendable {
 }
 
 extension Replicated {
+    public func submit(_ command: Machine.Command) async throws(RaftError) -> PendingOutput<Machine.Output> {
+        try RaftError.checkCancellation()
+        _ = try Machine.payload(of: command)
+        do {
+            let output = try await propose(command)
+            return PendingOutput { output }
+        } catch {
+            return PendingOutput { () throws(RaftError) in throw error }
+        }
+    }
+
     /// Returns the state machine's answer to `query`. It reflects every previously acknowledged command.
     public func query(_ query: Machine.Query) async throws(RaftError) -> Machine.Answer {
         try await self.query(query, .linearizable)
@@ -104,6 +124,11 @@ private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnySta
             }
         }
         return results
+    }
+
+    func submit(_ command: Machine.Command) async throws(RaftError) -> PendingOutput<Machine.Output> {
+        let pending = try await bytes.submit(try Machine.payload(of: command))
+        return PendingOutput { () throws(RaftError) in try Self.output(in: try await pending.value) }
     }
 
     func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer {
@@ -197,20 +222,29 @@ extension TypedMachine: RaftNode where Machine: StateMachine, Bytes == Raft<AnyS
 
 extension StateMachineCodec {
     /// Throws if this program cannot decode a command that it has encoded, which would halt every member (rule C9).
-    @inline(never)
+    @inlinable
     package static func requireDecodable(_ payload: [UInt8]) throws(RaftError) {
-        do { _ = try payload.withUnsafeBytes(decodeCommand) } catch {
-            let message =
-                "the command cannot be decoded from its own encoding: it \(error); a property such as "
-                + "`let id = UUID()` is written but never read, so declare it with `var`"
-            throw RaftError(.refused, message, outcome: .rejected)
-        }
+        do { _ = try payload.withUnsafeBytes(decodeCommand) } catch { throw .undecodableCommand(error) }
     }
 
     /// Returns the encoded command, as it is proposed.
+    @inlinable
     package static func payload(of command: Command) throws(RaftError) -> [UInt8] {
-        do { return try encoded(command) } catch {
-            throw RaftError(.refused, "the command cannot be encoded: \(error)", outcome: .rejected)
-        }
+        do { return try encoded(command) } catch { throw .unencodableCommand(error) }
+    }
+}
+
+extension RaftError {
+    @usableFromInline
+    static func unencodableCommand(_ error: any Error) -> RaftError {
+        RaftError(.refused, "the command cannot be encoded: \(error)", outcome: .rejected)
+    }
+
+    @usableFromInline
+    static func undecodableCommand(_ error: any Error) -> RaftError {
+        let message =
+            "the command cannot be decoded from its own encoding: it \(error); a property such as "
+            + "`let id = UUID()` is written but never read, so declare it with `var`"
+        return RaftError(.refused, message, outcome: .rejected)
     }
 }

@@ -9,9 +9,10 @@ package struct TimeBudget: Sendable {
     /// once if other work followed the time slice.
     package static var halfPause: UInt64 { 500_000 }
 
-    private let limit: UInt64
+    let limit: UInt64
     private var used: UInt64 = 0
-    private var last = Instant.origin
+    /// The time of the last call.
+    private(set) var last = Instant.origin
 
     /// - Parameter limit: The time of work after which other work gets a time slice.
     package init(_ limit: Duration) { self.limit = limit.nanoseconds }

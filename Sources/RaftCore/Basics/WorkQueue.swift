@@ -37,6 +37,19 @@ struct WorkQueue<Item: Sendable>: ~Copyable, Sendable {
         }
     }
 
+    /// Removes and returns all waiting items if each satisfies `condition`. The job remains scheduled in either case.
+    func drain(ifAll condition: (Item) -> Bool) -> [Item]? {
+        state.withLock { $0.items.allSatisfy(condition) ? exchange(&$0.items, with: []) : nil }
+    }
+
+    /// Ends the job and returns true if no item waits. The next item then schedules it again.
+    func endIfEmpty() -> Bool {
+        state.withLock { state in
+            state.isScheduled = !state.items.isEmpty
+            return state.items.isEmpty
+        }
+    }
+
     /// Removes and returns all waiting items. Returns nil if there are none: the job must then end, and the next item
     /// schedules it again.
     func drain() -> [Item]? {

@@ -40,6 +40,38 @@ package protocol TimedQueue: SerialQueue {
     func schedule(_ job: any Job, at instant: Instant)
 }
 
+/// The threads on which the tasks of callers run.
+package protocol CallerPool: Sendable {
+    /// Whether their stacks are as large as that of a state machine's own thread, so that commands may run on them.
+    var hasLargeStacks: Bool { get }
+    /// Whether the task that asks runs on one of these threads. Only ask in a function without isolation.
+    var runsCurrentTask: Bool { get }
+    /// Runs `job` once, behind the tasks that were resumed before. Never blocks. May be called from any thread.
+    func schedule(_ job: any Job)
+    /// Runs `work` on this thread, where it sees neither the cancellation nor the local values of the current task.
+    func runOutsideTask(_ work: @escaping @Sendable () -> Void)
+}
+
+/// The threads of Swift concurrency.
+package struct CooperativePool: CallerPool {
+    package let hasLargeStacks: Bool
+
+    package init(hasLargeStacks: Bool) { self.hasLargeStacks = hasLargeStacks }
+
+    /// A task that prefers an executor runs there, and that may be an event loop.
+    package var runsCurrentTask: Bool { withUnsafeCurrentTask { $0?.unownedTaskExecutor == nil } }
+
+    package func schedule(_ job: any Job) { Task.detached { job.run() } }
+
+    package func runOutsideTask(_ work: @escaping @Sendable () -> Void) {
+        #if os(Linux)
+        Task.immediateDetached { work() }
+        #else
+        Task.detached { work() }
+        #endif
+    }
+}
+
 /// The purpose of a queue.
 package enum QueuePurpose: Hashable, Sendable {
     /// Durable writes, which may block as long as a disk does.
@@ -61,13 +93,17 @@ package enum QueuePurpose: Hashable, Sendable {
 package protocol RuntimeEnvironment: Sendable {
     /// Returns the current time. May be called from any thread.
     func now() -> Instant
-    /// A function that returns `now()` in nanoseconds. It is called after each command, so it should be faster than a
+    /// A function that returns `now()` in nanoseconds. It is called for each batch, so it should be faster than a
     /// call through this protocol.
     var readClock: @Sendable () -> UInt64 { get }
+    /// A cheaper function, whose value changes every few milliseconds. It is called after each command. Default: nil.
+    var readTick: (@Sendable () -> UInt64)? { get }
     /// Returns a random number. In a simulation it is reproducible.
     func random() -> UInt64
     /// The queue on which the driver runs.
     var driverQueue: any TimedQueue { get }
+    /// The threads of the callers; nil if the node may not use them. Default: nil.
+    var callerPool: (any CallerPool)? { get }
     /// Makes a queue whose jobs may block without holding up the driver.
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue
     /// Makes the lock for a pool of readers, if the queues for reads are threads. Default: nil.
@@ -76,6 +112,8 @@ package protocol RuntimeEnvironment: Sendable {
 
 extension RuntimeEnvironment {
     package var readClock: @Sendable () -> UInt64 { { now().rawValue } }
+    package var readTick: (@Sendable () -> UInt64)? { nil }
+    package var callerPool: (any CallerPool)? { nil }
     package func makeThreading() -> ReaderThreading? { nil }
 }
 

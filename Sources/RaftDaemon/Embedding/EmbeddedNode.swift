@@ -110,6 +110,10 @@ extension EmbeddedNode: RaftNode {
         try await typed.propose(batch: commands)
     }
 
+    public func submit(_ command: Machine.Command) async throws(RaftError) -> PendingOutput<Machine.Output> {
+        try await typed.submit(command)
+    }
+
     public func acquireWriteLock(_ options: WriteLockOptions) async throws(RaftError) -> WriteLock<Machine> {
         try await typed.acquireWriteLock(options)
     }

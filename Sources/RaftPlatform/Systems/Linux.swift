@@ -125,6 +125,7 @@ package enum Platform: OperatingSystem {
     // MARK: Threads and time
 
     static var continuousClock: clockid_t { CLOCK_BOOTTIME }
+    static var coarseClock: clockid_t { CLOCK_MONOTONIC_COARSE }
     static var threadID: UInt { pthread_self() }
 
     static var threadDirectory: String? {
@@ -137,6 +138,8 @@ package enum Platform: OperatingSystem {
         var thread = pthread_t()
         return pthread_create(&thread, &attributes, { Threads.run($0) }, argument)
     }
+
+    static var startsThreadsWithDefaultStack: Bool { true }
 
     static func raiseDefaultStackSize(to bytes: Int) {
         guard limit(of: RLIMIT_STACK) < bytes, let setDefault = dlsym(nil, "pthread_setattr_default_np") else { return }

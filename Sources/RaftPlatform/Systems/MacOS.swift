@@ -98,6 +98,8 @@ package enum Platform: OperatingSystem {
 
     /// The clock of `mach_continuous_time`. Unlike Linux's clock of this name, it runs during sleep.
     static var continuousClock: clockid_t { CLOCK_MONOTONIC_RAW }
+    /// The approximate clocks of macOS stand still while a thread keeps its core.
+    static var coarseClock: clockid_t { CLOCK_MONOTONIC_RAW }
     static var threadID: UInt { UInt(bitPattern: pthread_self()) }
     static var threadDirectory: String? { nil }
 
@@ -109,6 +111,8 @@ package enum Platform: OperatingSystem {
     }
 
     /// Does nothing, because the default of macOS is fixed.
+    static var startsThreadsWithDefaultStack: Bool { false }
+
     static func raiseDefaultStackSize(to bytes: Int) {}
 
     static func setThreadName(_ name: String) { pthread_setname_np(name) }

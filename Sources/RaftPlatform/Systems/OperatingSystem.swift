@@ -73,12 +73,16 @@ protocol OperatingSystem {
 
     /// A clock that cannot be set, and that runs while the host sleeps.
     static var continuousClock: clockid_t { get }
+    /// The cheapest clock that advances at least every 10 ms.
+    static var coarseClock: clockid_t { get }
     /// A number that no other running thread has.
     static var threadID: UInt { get }
     /// A path that exists as long as the calling thread counts against the limit of threads; nil if there is none.
     static var threadDirectory: String? { get }
     /// Starts a thread that calls `Threads.run`. Returns 0 or the number of the error.
     static func startThread(_ attributes: inout pthread_attr_t, argument: UnsafeMutableRawPointer) -> CInt
+    /// Whether the threads that this module starts have stacks of the default size.
+    static var startsThreadsWithDefaultStack: Bool { get }
     /// Gives later threads of any library a stack of at least this size. A failure is ignored.
     static func raiseDefaultStackSize(to bytes: Int)
     /// Sets the name of the calling thread that `ps`, debuggers and core dumps show.

@@ -5,10 +5,12 @@ import RaftTesting
 struct SimulatedEnvironment: RuntimeEnvironment {
     let process: SimulatedProcess
     let serialQueue: SimulatedQueue
+    let callerPool: (any CallerPool)?
 
     init(process: SimulatedProcess) {
         self.process = process
         serialQueue = SimulatedQueue(process: process, purpose: nil)
+        callerPool = SimulatedPool(process: process, jobs: SimulatedQueue(process: process, purpose: .machine))
     }
 
     func now() -> Instant { process.node.clock.time(at: process.cluster.world.now) }
@@ -21,6 +23,20 @@ struct SimulatedEnvironment: RuntimeEnvironment {
         process.storageQueue = storageQueue
         return storageQueue
     }
+}
+
+/// The threads of a process's tasks. They run the state machine too, so they have its delays and hang with it.
+private struct SimulatedPool: CallerPool {
+    let process: SimulatedProcess
+    let jobs: SimulatedQueue
+
+    var hasLargeStacks: Bool { true }
+    var runsCurrentTask: Bool {
+        !process.isDead && !process.node.hungQueues.contains(.machine) && process.machineRandom.chance(500)
+    }
+
+    func schedule(_ job: any Job) { jobs.schedule(job) }
+    func runOutsideTask(_ work: @escaping @Sendable () -> Void) { work() }
 }
 
 /// A queue whose jobs are events. Unchecked, because a simulation is confined to one thread.

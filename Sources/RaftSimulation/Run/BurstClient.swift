@@ -4,8 +4,9 @@ import RaftTesting
 
 /// The client that sends many commands to a node at one instant, during phase 1.
 ///
-/// Most come from tasks in the node's process, which await `propose` with one command or a batch, and may be cancelled.
-/// The others come from remote clients. Each is a ``TaggedCommand`` with the number of its call, and some are large.
+/// Most come from tasks in the node's process, which propose one command or a batch, or submit several, and may be
+/// cancelled. The others come from remote clients. Each is a ``TaggedCommand`` with the number of its call, and some
+/// are large.
 ///
 /// Unchecked, because a simulation is confined to one thread.
 final class BurstClient<Work: Workload>: @unchecked Sendable {
@@ -21,6 +22,7 @@ final class BurstClient<Work: Workload>: @unchecked Sendable {
     private var random: SeededRandom
     private var tasks: [SimulatedTask] = []
     private var batches: [Range<Int>] = []
+    private var pipelines: [Range<Int>] = []
     private var remoteCalls: Set<Int> = []
     /// The calls whose tasks were cancelled after their submission.
     private var detachedCalls: [Int] = []
@@ -61,6 +63,7 @@ final class BurstClient<Work: Workload>: @unchecked Sendable {
         }
         guard !raft.waitsForFormation, !raft.driver.engine.membership.isEmpty else { return }
         let isBatch = random.chance(400)
+        let isPipeline = isBatch && random.chance(400)
         let first = pool.calls.count
         let commands = (0..<(isBatch ? random.pick([1, 2, 3, 6]) : 1)).compactMap { _ in
             beginCall(at: process)?.command
@@ -68,13 +71,19 @@ final class BurstClient<Work: Workload>: @unchecked Sendable {
         guard !commands.isEmpty else { return }
         let numbers = first..<pool.calls.count
         let task = SimulatedTask(in: process) { [unowned self] in
+            guard !isPipeline else { return handle(await submit(commands, as: numbers, on: raft), of: numbers) }
             handle(await Self.propose(commands, asBatch: isBatch, on: raft), of: numbers)
         }
         tasks.append(task)
-        batches.append(numbers)
+        if isPipeline {
+            pipelines.append(numbers)
+        } else {
+            batches.append(numbers)
+        }
         for number in numbers {
             pool.calls[number].task = task
             pool.calls[number].batch = numbers
+            pool.calls[number].isInPipeline = isPipeline
         }
         guard random.chance(150) else { return }
         guard random.chance(800) else { return task.cancel() }
@@ -100,6 +109,34 @@ final class BurstClient<Work: Workload>: @unchecked Sendable {
             return isBatch ? try await raft.propose(batch: commands) : [.success(try await raft.propose(commands[0]))]
         } catch {
             return commands.map { _ in .failure(error) }
+        }
+    }
+
+    private func submit(_ commands: [Command], as numbers: Range<Int>, on raft: Node) async -> [Outcome] {
+        var pending: [PendingOutput<Work.Machine.Output>] = []
+        for command in commands {
+            do { pending.append(try await raft.submit(command)) } catch {
+                pending.append(PendingOutput { () throws(RaftError) in throw error })
+            }
+            if !isOver, random.chance(500) {
+                await pause()
+            }
+        }
+        for number in numbers where !isOver {
+            pool.calls[number].isInPipeline = false
+        }
+        var outcomes: [Outcome] = []
+        for output in pending {
+            do { outcomes.append(.success(try await output.value)) } catch { outcomes.append(.failure(error)) }
+        }
+        return outcomes
+    }
+
+    /// Suspends the current task for up to an election, or until it is cancelled.
+    private func pause() async {
+        let time = random.next(in: 0...random.pick([1_000_000, 1_000_000_000]))
+        try? await CancellableCall<Void>.run(ifCancelled: .cancelledWait) { call in
+            core.world.after(time) { call.complete(with: .success(())) }
         }
     }
 
@@ -150,8 +187,15 @@ final class BurstClient<Work: Workload>: @unchecked Sendable {
         return indexes[number]
     }
 
-    /// Checks that the applied commands of each batch are its first ones, in their order (rules W1, W6).
+    /// Checks that commands are applied in their order, and those of a batch without a gap (rules W1, W6, W14).
     func judge() throws(Violation) {
+        for pipeline in pipelines {
+            let applied = pipeline.compactMap { index(of: $0) }
+            guard applied == applied.sorted() else {
+                let what = "the commands that were submitted from call \(pipeline.lowerBound) on are entries \(applied)"
+                throw Violation(property: "W14", what: what, at: core.world.now)
+            }
+        }
         for batch in batches where batch.count > 1 {
             let applied = batch.map { index(of: $0) }
             let prefix = applied.prefix { $0 != nil }.compactMap { $0 }

@@ -39,6 +39,8 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         var task: SimulatedTask?
         /// The calls whose outcomes come together with this one, itself among them; nil outside a batch.
         var batch: Range<Int>?
+        /// Whether its task has yet to submit this command or a later one, and so may wait for backpressure.
+        var isInPipeline = false
         /// Whether the client knows the outcome or has given up.
         var isSettled = false
         /// Whether the node has answered.
@@ -436,7 +438,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         firstOpen = calls[firstOpen...].firstIndex { !$0.hasEnded && !$0.process.isDead } ?? calls.count
         let waiting = calls.indices[firstOpen...].filter {
             calls[$0].process === process && !calls[$0].hasEnded && calls[$0].payload != nil
-                && calls[$0].task?.isRunnable != true
+                && calls[$0].task?.isRunnable != true && !calls[$0].isInPipeline
         }
         guard !waiting.isEmpty, let driver = process.driver else { return }
         let held = Set(driver.heldProposals.map(\.payload))

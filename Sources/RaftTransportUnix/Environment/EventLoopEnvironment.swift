@@ -9,6 +9,7 @@ package final class EventLoopEnvironment: RuntimeEnvironment {
     /// thread switch for each request.
     package let eventLoop: any EventLoop
     package var driverQueue: any TimedQueue { serialQueue }
+    package var callerPool: (any CallerPool)? { CooperativePool(hasLargeStacks: WorkerThread.hasDefaultStack) }
     let serialQueue: EventLoopQueue
 
     /// Starts a thread, which stops when `driverQueue` is stopped or released.
@@ -37,6 +38,8 @@ package final class EventLoopEnvironment: RuntimeEnvironment {
     package func now() -> Instant { Instant(nanoseconds: MonotonicClock.nanoseconds()) }
 
     package var readClock: @Sendable () -> UInt64 { MonotonicClock.nanoseconds }
+
+    package var readTick: (@Sendable () -> UInt64)? { MonotonicClock.tick }
 
     package func random() -> UInt64 { RandomSource.next() }
 

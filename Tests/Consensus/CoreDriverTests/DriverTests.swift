@@ -125,7 +125,7 @@ struct DriverTests {
 
     @Test("A batch is not divided between turns, however large it is (P6)")
     func largeBatch() {
-        let mailbox = Mailbox(EngineOptions(), on: ManualQueue())
+        let mailbox = Mailbox(EngineOptions(), in: ManualEnvironment())
         let payload = [UInt8](repeating: 1, count: RaftOptions().proposalBytesPerIteration)
         let output = UnsafeMutablePointer<Int>.allocate(capacity: 1)
         defer { output.deallocate() }

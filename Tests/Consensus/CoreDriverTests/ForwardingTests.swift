@@ -34,6 +34,28 @@ struct ForwardingTests {
         #expect(next.map(\.after) == [2] && next.map(\.serials) == [[3]])
     }
 
+    @Test("A command that arrives with the deciding vote does not overtake one that waits for a leader (W14)")
+    func orderAcrossElection() throws {
+        let bench = try Self.follower()
+        bench.propose(7)
+        bench.settle()
+        for _ in 0..<20 where bench.engine.role == .follower { bench.ring() }
+        for isPreVote in [true, false] {
+            bench.settle()
+            let term = bench.engine.term
+            let reply = VoteReply(
+                term: term, askedTerm: isPreVote ? term.next : term, round: bench.engine.election.campaign,
+                isPreVote: isPreVote, isGranted: true)
+            bench.receive(.voteReply(reply))
+        }
+        bench.propose(8)
+        bench.settle()
+        bench.acknowledge()
+        bench.read(.anyAge)
+        bench.settle()
+        #expect(bench.reads.values.map(\.commands) == [[7, 8]])
+    }
+
     @Test("The command of another member does not end a call with the same number (W7)")
     func otherMember() throws {
         let bench = try Self.follower()
@@ -110,8 +132,8 @@ struct ForwardingTests {
         bench.proposeWithinQuota(growth: 0)
         bench.proposeWithinQuota(growth: 600)
         bench.lead(acknowledged: false)
-        // The log gets the no-op at index 2, then the first command, this third one, and the second one at index 5.
-        bench.proposeWithinQuota(growth: 0)
+        // The log gets the no-op at index 2, then the first command, this remote one, and the second one at index 5.
+        bench.proposeWithinQuota(growth: 0, isRemote: true)
         for index in [2, 3, 4] as [LogIndex] {
             bench.acknowledge(through: index)
         }

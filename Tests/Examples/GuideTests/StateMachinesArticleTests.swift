@@ -134,6 +134,16 @@ struct StateMachinesArticleTests {
         }
     }
 
+    @Test("Submitted commands have their outputs in order")
+    func submitting() async throws {
+        let counter = TestCluster(Counter())
+        var totals: [Int] = []
+        var pending: [PendingOutput<Int>] = []
+        for amount in [5, 7] { pending.append(try await counter.submit(amount)) }
+        for output in pending { totals.append(try await output.value) }
+        #expect(totals == [5, 12])
+    }
+
     @Test("Its examples pass the conformance suites", .slow)
     func examples() async throws {
         try await StateMachineConformance(

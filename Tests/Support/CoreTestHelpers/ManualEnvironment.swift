@@ -4,7 +4,7 @@ import RaftMemory
 import Synchronization
 
 /// A queue that runs its jobs when the test calls `run`.
-final class ManualQueue: TimedQueue {
+final class ManualQueue: TimedQueue, CallerPool {
     private struct State {
         var jobs: [any Job] = []
         /// At most one alarm for each job. A later one replaces an earlier one.
@@ -26,6 +26,10 @@ final class ManualQueue: TimedQueue {
         return true
     }
 
+    var hasLargeStacks: Bool { true }
+    var runsCurrentTask: Bool { true }
+    func runOutsideTask(_ work: @escaping @Sendable () -> Void) { work() }
+
     /// The number of pauses that jobs have made. They take no time.
     var pauses: Int { state.withLock { $0.pauses } }
     var isIdle: Bool { state.withLock { $0.jobs.isEmpty } }
@@ -36,6 +40,9 @@ final class ManualQueue: TimedQueue {
     func run() {
         while let job = state.withLock({ $0.jobs.isEmpty ? nil : $0.jobs.removeFirst() }) { job.run() }
     }
+
+    /// Runs only the first job.
+    func runNext() { state.withLock { $0.jobs.isEmpty ? nil : $0.jobs.removeFirst() }?.run() }
 
     func ring() {
         let job = state.withLock { state in
@@ -53,12 +60,14 @@ final class ManualEnvironment: RuntimeEnvironment {
     let driver = ManualQueue()
     let storage = ManualQueue()
     let machine = ManualQueue()
+    let pool = ManualQueue()
     private let clock = Mutex(Instant(nanoseconds: 1_000_000_000))
 
     func now() -> Instant { clock.withLock { $0 } }
     func set(_ instant: Instant) { clock.withLock { $0 = instant } }
     func random() -> UInt64 { 7 }
     var driverQueue: any TimedQueue { driver }
+    var callerPool: (any CallerPool)? { pool }
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue { purpose == .storage ? storage : machine }
 }
 

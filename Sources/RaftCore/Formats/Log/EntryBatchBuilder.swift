@@ -72,7 +72,9 @@ package struct EntryBatchBuilder: Sendable {
                 }
                 head.storeBytes(of: crc.littleEndian, toByteOffset: 4, as: UInt32.self)
                 bytes.append(contentsOf: UnsafeRawBufferPointer(head))
-                bytes.append(contentsOf: extensions)
+                if !extensions.isEmpty {
+                    bytes.append(contentsOf: extensions)
+                }
                 bytes.append(contentsOf: body)
             }
         }

@@ -89,8 +89,8 @@ public protocol StateMachine: StateMachineCodec {
 
     /// Whether applying a command takes only microseconds, so that it may run on the driver's queue. Default: false.
     ///
-    /// True avoids a thread hop for each command. Heartbeats then wait for the command that is being applied, so the
-    /// slowest one must take far less than an election timeout (rule P6).
+    /// True avoids a thread hop for the commands of remote clients; those of tasks need none (rule P13). Heartbeats
+    /// then wait for the command that is being applied, so the slowest must take far less than an election timeout.
     var isInline: Bool { get }
 
     // MARK: Metrics

@@ -148,6 +148,7 @@ extension StateMachineCodec where Answer: Codable {
 
 extension StateMachineCodec {
     /// Returns the encoded command.
+    @inlinable
     package static func encoded(_ command: Command) throws -> [UInt8] {
         var bytes: [UInt8] = []
         try encodeCommand(command, into: &bytes)

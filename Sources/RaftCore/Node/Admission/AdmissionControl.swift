@@ -62,8 +62,8 @@ final class AdmissionControl {
     private func localConditions(_ engine: inout RaftEngine, at now: Instant) -> Admission.Conditions {
         var conditions = conditions(&engine)
         conditions.freeCalls = calls.freeProposals(&engine)
-        // While earlier proposals may have to be forwarded, newer ones wait behind them, also on a leader (W2).
-        if calls.hasEarlierProposals, engine.appliesSoon {
+        // While earlier proposals may have to be forwarded, newer ones wait behind them, also on a leader (W2, W14).
+        if calls.hasEarlierProposals(&engine), engine.role == .leader || engine.appliesSoon {
             conditions.forwardsCommands = true
         }
         if engine.snapshots.isStored {

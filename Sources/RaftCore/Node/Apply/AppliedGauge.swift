@@ -26,9 +26,12 @@ package final class AppliedGauge: Sendable {
     /// The disk space that the holder of the write lock may take on this node (rule C21).
     var report: SpaceReport { spaceReport.withLock { $0 } }
 
-    func show(_ table: SessionTable) {
-        sessionCount.store(table.count, ordering: .relaxed)
-        logTime.store(table.time, ordering: .relaxed)
+    @inline(__always)
+    func show(_ table: SessionTable) { show(sessions: table.count, time: table.time) }
+
+    func show(sessions: Int, time: UInt64) {
+        sessionCount.store(sessions, ordering: .relaxed)
+        logTime.store(time, ordering: .relaxed)
     }
 
     /// - Parameters:

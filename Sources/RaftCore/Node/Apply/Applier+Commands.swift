@@ -34,18 +34,26 @@ extension Applier {
             } else {
                 try applyExtended(position, of: batch, &waiters)
             }
-            if endEntry(), mayEndEarly { break }
+            if endEntry(isLast: position + 1 == batch.count), mayEndEarly { break }
         }
     }
 
     /// Counts an applied entry, and returns whether the batch has taken too long or has too large outputs.
     ///
-    /// Neither follows from the size of the commands, so the clock is read after each one (rule P6).
+    /// Neither follows from the size of the commands, so a clock is read after each one (rule P6).
     @inline(__always)
-    private func endEntry() -> Bool {
+    private func endEntry(isLast: Bool) -> Bool {
         liveness.countStep()
-        state.budget.record(at: now)
+        if isLast || hasTicked() {
+            state.budget.record(at: now)
+        }
         return state.budget.isExhausted || state.collectsOutputs && outputs.hasFullBatch
+    }
+
+    @inline(__always)
+    private func hasTicked() -> Bool {
+        guard let current = tick?() else { return true }
+        return exchange(&state.lastTick, with: current) != current
     }
 
     /// Shows the state machine the next 32 commands, at every 32nd position. For a few commands that gains nothing.
@@ -65,6 +73,7 @@ extension Applier {
         return try !refuseIfSkipped(position, of: batch, &waiters)
     }
 
+    @inline(__always)
     func applyEntry(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
         let index = batch.firstIndex + position
         let proposal = removeProposal(position, of: batch, &waiters)
@@ -90,17 +99,24 @@ extension Applier {
 
     /// Removes and returns the proposal that waits for the entry at `position`; nil if there is none. If another entry
     /// was committed at the proposal's index, the proposal fails as unknown.
+    @inline(__always)
     func removeProposal(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) -> Proposal? {
         let index = batch.firstIndex + position
         guard let waiter = waiters.remove(at: index) else { return nil }
         // A proposal succeeds only if its own entry was committed, so the terms must match too (rule W3).
         if waiter.id.term == batch.term(at: position) { return waiter.proposal }
-        let error = RaftError(.unknown, "another entry was committed at index \(index)")
-        afterCommit { [tally] in tally.fail(waiter.proposal, error) }
+        fail(replaced: waiter)
         return nil
     }
 
+    @inline(never)
+    private func fail(replaced waiter: Waiter) {
+        let error = RaftError(.unknown, "another entry was committed at index \(waiter.id.index)")
+        afterCommit { [tally] in tally.fail(waiter.proposal, error) }
+    }
+
     /// Applies a command to the state machine. `call` is nil if the command does not belong to a session.
+    @inline(__always)
     func execute(_ position: Int, of batch: EntryBatch, _ proposal: Proposal?, of call: CommandInSession?) throws {
         if RaftTracer.isCompiledIn(.critical), state.tracesCommands {
             return try executeTraced(position, of: batch, proposal, of: call)

@@ -131,7 +131,7 @@ extension Applier {
     }
 
     func sessionsChanged(_ expired: Int, at index: LogIndex) {
-        gauge.show(state.replicated.sessions)
+        gauge.show(sessions: state.replicated.sessions.count, time: state.replicated.sessions.time)
         guard expired > 0 else { return }
         tracer.info(
             .sessionExpired, "\(expired) client sessions expired at entry \(index)",

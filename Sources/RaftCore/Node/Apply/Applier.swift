@@ -18,13 +18,16 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     // The parts of `ApplierContext`, `ApplierCalls` and `ApplierGauges`, which describe them. Each is a field of its
     // own, so that using one of them never copies or retains the others.
-    private let serialQueue: any SerialQueue
+    let serialQueue: any SerialQueue
     let isInline: Bool
     let storage: any LogStorage
     let options: EngineOptions
     let clock: @Sendable () -> UInt64
+    let tick: (@Sendable () -> UInt64)?
     let tracer: RaftTracer
     let report: @Sendable (Mail) -> Void
+    /// The source of the callers' threads; nil if the applier never borrows one.
+    let mailbox: Mailbox?
     private let gate: ReadGate?
     let forwarded: ForwardedCalls
     let streams: StreamHub
@@ -43,14 +46,16 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// The versions of the state machine that this program knows.
     let release: StateMachineRelease
     let outputs = OutputFeed<Output>()
-    private let queue = WorkQueue<ApplyRequest>()
+    let queue = WorkQueue<ApplyRequest>()
+    /// The verdict of `state.quickness`, for other threads.
+    let isQuick = Atomic(false)
     /// The number of requests in `state.held`, for other threads.
     private let heldCount = Atomic<Int>(0)
     // Unchecked, because only `run` and `apply(_:_:)` use these two variables, and never at the same time. On the
-    // driver's queue, the driver calls both, one after the other. On a queue of its own, `run` is scheduled when
-    // `queue.append` says so, and not again until it has found the queue empty; the queue's lock orders one run before
-    // the next. Nothing that they call uses the applier again: reports and completed proposals post mail to the driver,
-    // which at most queues another request.
+    // driver's queue, the driver calls both, one after the other. Otherwise either `run` or `runOnLoan` is
+    // scheduled when `queue.append` says so, and not again until it has found the queue empty; the queue's lock orders
+    // one run before the next. Nothing that they call uses the applier again: reports and completed proposals post mail
+    // to the driver, which at most queues another request.
     @exclusivity(unchecked) nonisolated(unsafe) var state: ApplierState
     /// The state machine. It is the last field, so that the offsets of the other fields do not depend on its type.
     @exclusivity(unchecked) nonisolated(unsafe) var machine: Machine
@@ -68,8 +73,10 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         storage = context.storage
         options = context.options
         clock = context.clock
+        tick = context.tick
         tracer = context.tracer
         report = context.report
+        mailbox = stored == nil && !context.isInline && context.mailbox?.loan != nil ? context.mailbox : nil
         gate = calls.gate
         forwarded = calls.forwarded
         streams = calls.streams
@@ -101,30 +108,38 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     var outputFeed: AnyObject { outputs }
 
+    var hasOutputReaders: Bool { outputs.hasReaders }
+
     /// Queues a request. The driver limits the queue: it accepts no proposals and no reads while too many requests
     /// wait, and passes no entries in memory to a state machine that is far behind.
     func submit(_ request: ApplyRequest) {
-        let mustSchedule = queue.append(request)
-        if mustSchedule, !isInline { serialQueue.schedule(self) }
+        if queue.append(request), !isInline {
+            schedule(onLoan: suitsLoan(request))
+        }
     }
 
     func submit(contentsOf requests: [ApplyRequest]) {
-        if queue.append(contentsOf: requests) { serialQueue.schedule(self) }
+        if queue.append(contentsOf: requests) {
+            schedule(onLoan: requests.allSatisfy(suitsLoan))
+        }
     }
 
     func run() {
-        while let requests = queue.drain() {
-            if !state.hasBegun {
-                state.hasBegun = true
-                if let stored { resume(from: stored) }
-                refusals.forget(through: state.applied)
-                showTimer()
-            }
-            let heldBefore = state.held.count
-            if requests.count == 1 { handle(requests[0]) } else { handleAll(requests) }
-            let held = state.held.count
-            if held != heldBefore { heldCount.store(held, ordering: .relaxed) }
+        while let requests = queue.drain() { process(requests) }
+    }
+
+    /// Handles the requests of one drain.
+    func handleDrained(_ requests: [ApplyRequest]) {
+        if !state.hasBegun {
+            state.hasBegun = true
+            if let stored { resume(from: stored) }
+            refusals.forget(through: state.applied)
+            showTimer()
         }
+        let heldBefore = state.held.count
+        if requests.count == 1 { handle(requests[0]) } else { handleAll(requests) }
+        let held = state.held.count
+        if held != heldBefore { heldCount.store(held, ordering: .relaxed) }
     }
 
     func apply(_ batch: EntryBatch, _ waiters: inout WaiterQueue) -> Bool {
@@ -221,7 +236,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .finish:
             // The requests that wait only for a pause get one more time slice. The node does not need a snapshot any
             // more.
-            if isInline, state.waitsFor == .endOfPause { endPause() }
+            if stored == nil, state.waitsFor == .endOfPause { endPause() }
             for request in state.held { drop(request) }
             state.held = []
             // A node that stops while it restores a snapshot has not crashed.
@@ -423,7 +438,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             fail(waiters.remove(through: index), .outputQuarantined)
         }
         var cached = entries[...]
-        if isInline { state.budget.begin(at: now) } else { state.budget.renew(at: now) }
+        if isInline || state.isOnLoan { state.budget.begin(at: now) } else { state.budget.renew(at: now) }
         dropPassed(&waiters)
         do {
             try confirmState(reaching: index) {
@@ -434,6 +449,9 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                     reportApplied(through: state.applied)
                     if isInline {
                         return pause(before: .apply(through: index, entries: Array(cached), waiters: waiters))
+                    }
+                    if state.isOnLoan {
+                        return endLoan(before: .apply(through: index, entries: Array(cached), waiters: waiters))
                     }
                     state.budget.renew(at: now)
                 }

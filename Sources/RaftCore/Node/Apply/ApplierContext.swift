@@ -12,6 +12,8 @@ struct ApplierContext {
     /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
     /// purpose.
     var clock: @Sendable () -> UInt64 = { 0 }
+    /// A cheaper clock that only ticks; nil if `clock` must be read after each entry.
+    var tick: (@Sendable () -> UInt64)?
     var tracer = RaftTracer.silent
     /// The last entry of the log at the start.
     var lastAtStart: LogIndex?
@@ -19,6 +21,8 @@ struct ApplierContext {
     var ownRun: MemberRun?
     /// The check of an in-memory state against the previous program; nil if there is none (rule C20).
     var replayCheck: ReplayCheck?
+    /// The source of the callers' threads, which also gathers their calls; nil if the applier has only its queue.
+    var mailbox: Mailbox?
     /// Posts mail to the driver.
     var report: @Sendable (Mail) -> Void
 }

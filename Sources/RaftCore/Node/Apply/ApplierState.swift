@@ -41,6 +41,11 @@ struct ApplierState {
     var waitsFor = Wait.nothing
     /// The time until the applier ends its batch. On the driver's queue it then pauses (rule P6).
     var budget: TimeBudget
+    /// The value of the cheap clock when `budget` was last updated for it.
+    var lastTick: UInt64 = 0
+    var quickness = Quickness()
+    /// Whether the applier runs on a thread of its callers now (rule P13).
+    var isOnLoan = false
     /// The requests that wait for the event `waitsFor`.
     var held: [ApplyRequest] = []
     /// The last class of proposals that accepted outputs of this state machine.

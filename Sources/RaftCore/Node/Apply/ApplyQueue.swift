@@ -24,6 +24,8 @@ final class ApplyQueue {
     private let mailbox: Mailbox
     /// The queue of the state machine; nil if it runs on the driver's queue.
     private let ownQueue: (any SerialQueue)?
+    /// Whether `ownQueue` is nil. Comparing that would copy it.
+    private let isInline: Bool
     /// The state on disk; nil for a state machine in memory.
     private let stored: StoredState?
     /// The last entry that an on-disk state had at the start.
@@ -44,6 +46,7 @@ final class ApplyQueue {
     @exclusivity(unchecked) private var passedThrough: LogIndex
     /// Whether requests wait for a state machine that runs on the driver's queue.
     @exclusivity(unchecked) private var isBehind = false
+    @exclusivity(unchecked) private var pace = PassThrottle()
 
     init<Machine: StateMachine>(
         _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, guards: StateMachineGuards, store: StateStore?,
@@ -55,7 +58,8 @@ final class ApplyQueue {
         gate = ReadGate(environment: environment)
         gate.isQuarantined = engine.isQuarantined
         streams = StreamHub(for: Machine.self, usesReaders: store?.makesCopies == false, on: host)
-        ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
+        isInline = machine.isInline && store == nil
+        ownQueue = isInline ? nil : environment.makeQueue(for: .machine)
         stored = store.map { [wakeUps] in
             let readers = ReaderPool(in: environment, limit: engine.options.inboxCalls, wakeUps: wakeUps)
             return StoredState($0, readers: readers, wakeUps: wakeUps, tracer: tracer)
@@ -74,9 +78,10 @@ final class ApplyQueue {
         dueThrough = engine.log.base.index
         passedThrough = engine.log.base.index
         let context = ApplierContext(
-            queue: ownQueue ?? environment.driverQueue, isInline: ownQueue == nil, storage: host.storage.log,
-            options: engine.options, clock: environment.readClock, tracer: tracer, lastAtStart: engine.log.last.index,
-            ownRun: engine.ownRun, replayCheck: guards.replayCheck, report: { mailbox.post($0) })
+            queue: ownQueue ?? environment.driverQueue, isInline: isInline, storage: host.storage.log,
+            options: engine.options, clock: environment.readClock, tick: environment.readTick, tracer: tracer,
+            lastAtStart: engine.log.last.index,
+            ownRun: engine.ownRun, replayCheck: guards.replayCheck, mailbox: mailbox, report: { mailbox.post($0) })
         applier = Applier(
             machine, stored: stored, applied: engine.appliedIndex, in: context,
             calls: ApplierCalls(gate: gate, forwarded: forwarded, streams: streams, digests: digests, wakeUps: wakeUps),
@@ -98,9 +103,28 @@ final class ApplyQueue {
     }
 
     /// Lets the state machine apply the entries up to `index`. On the driver's queue it does so in `applyInline`.
-    func commit(through index: LogIndex, _ engine: inout RaftEngine) {
+    func commit(through index: LogIndex, _ engine: inout RaftEngine, at now: Instant) {
         dueThrough = max(dueThrough, index)
-        if ownQueue != nil { passEntries(&engine) }
+        guard !isInline else { return }
+        if waiters.count > 0 || pace.admits(at: now) || dueThrough - passedThrough >= batchSize
+            || isAwaited
+        {
+            passEntries(&engine)
+        }
+    }
+
+    /// Whether a forwarded call, a stream or a reader of outputs waits for the next entries.
+    private var isAwaited: Bool { streams.count > 0 || forwarded.count > 0 || applier.hasOutputReaders }
+
+    /// The time at which entries that nobody waits for are passed; `distantFuture` if there are none.
+    var nextPass: Instant { !isInline && dueThrough > passedThrough ? pace.end : .distantFuture }
+
+    /// Passes the entries that were throttled, and takes the applier back from a pool that has no thread for it.
+    func handleAlarm(_ engine: inout RaftEngine, at now: Instant) {
+        applier.cancelLoan()
+        if now >= nextPass {
+            passEntries(&engine)
+        }
     }
 
     /// Skips the entries up to `index`, because a snapshot that covers them is restored next.
@@ -110,7 +134,7 @@ final class ApplyQueue {
     func submit(_ request: ApplyRequest, _ engine: inout RaftEngine) {
         passEntries(&engine)
         isBehind = true
-        if ownQueue != nil, request.isRead { return reads.append(request) }
+        if !isInline, request.isRead { return reads.append(request) }
         passReads()
         applier.submit(request)
     }
@@ -132,7 +156,7 @@ final class ApplyQueue {
         let request = MetricsRequest(metrics, completion)
         if oldestMeasurement?.wasReached.load(ordering: .relaxed) != false { oldestMeasurement = request }
         submit(.measure(request), &engine)
-        guard ownQueue != nil else { return }
+        guard !isInline else { return }
         host.environment.driverQueue.schedule(
             ClosureJob { request.end(with: []) }, at: host.environment.now() + MetricsRequest.timeout)
     }
@@ -164,7 +188,7 @@ final class ApplyQueue {
     /// Runs a state machine that is on the driver's queue. Usually there is only one batch, and no other request waits.
     /// - Returns: The last entry of such a batch, if it was applied at once. In other cases the applier posts mail.
     func applyInline(_ engine: inout RaftEngine) -> LogIndex? {
-        guard ownQueue == nil else { return nil }
+        guard isInline else { return nil }
         let due = dueThrough
         if due > passedThrough {
             if !isBehind,
@@ -172,6 +196,7 @@ final class ApplyQueue {
                     from: passedThrough.next, maxCount: min(due - passedThrough, batchSize)), batch.lastIndex == due
             {
                 passedThrough = due
+                defer { waiters.compact() }
                 return applier.apply(batch, &waiters) ? due : nil
             }
             passEntries(&engine)

@@ -44,6 +44,15 @@ enum ApplyRequest: Sendable {
     case finish(savesCheckpoint: Bool, @Sendable () -> Void)
 
     var isRead: Bool { if case .read = self { true } else { false } }
+
+    /// The number of calls that the request completes; nil if it may block, and so needs the applier's own thread.
+    var quickCalls: Int? {
+        switch self {
+        case .apply(_, let entries, let waiters): entries.isEmpty ? nil : waiters.count
+        case .read(let read, _): read.isOfTask ? 1 : nil
+        default: nil
+        }
+    }
 }
 
 /// The result of a request to sync an on-disk state.
@@ -54,13 +63,17 @@ enum StateSync: Sendable {
 }
 
 /// The interface between driver and applier, independent of the state machine's type.
-protocol AnyApplier: Job {
+protocol AnyApplier: ThreadBorrower {
     /// The number of waiting requests. The driver limits it.
     var queuedCount: Int { get }
     /// The requests that are queued or held back. The applier must not run meanwhile.
     var pendingRequests: [ApplyRequest] { get }
     /// The `OutputFeed` with the outputs of the state machine.
     var outputFeed: AnyObject { get }
+    /// Whether somebody reads that feed.
+    var hasOutputReaders: Bool { get }
+    /// Moves the applier to its own queue if it still waits for a thread of its callers.
+    func cancelLoan()
     /// Queues a request. If the applier runs on the driver's queue, the caller must then call `run`.
     func submit(_ request: ApplyRequest)
     /// Queues several requests with one wake-up, for an applier on a queue of its own.

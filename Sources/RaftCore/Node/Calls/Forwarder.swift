@@ -69,6 +69,9 @@ struct Forwarder {
     /// Whether lost commands still wait. Newer calls must not overtake them.
     var hasLost: Bool { lostThrough > 0 && calls.lowest <= lostThrough }
 
+    /// Returns whether calls wait that the leader of this term has not been sent.
+    func hasUnsent(in current: Term) -> Bool { calls.count > 0 && (term != current || sent < calls.last) }
+
     /// Adds calls whose entries were lost with this node's leadership, before the newer calls that are not sent yet.
     mutating func insert(lost: [Proposal], _ engine: RaftEngine, at now: Instant) {
         let newer = calls.removeCalls(from: max(sentThrough, lostThrough) + 1).map(\.proposal)

@@ -53,9 +53,11 @@ final class PendingCalls {
         limit - applyQueue.waiters.count - undecided.count - applyQueue.backlog(&engine)
     }
 
-    /// Whether proposals of an earlier leadership still wait.
+    /// Returns whether proposals wait that this node may still append, and that newer ones must not overtake.
     @inline(__always)
-    var hasEarlierProposals: Bool { !undecided.isEmpty || forwarder.hasLost }
+    func hasEarlierProposals(_ engine: inout RaftEngine) -> Bool {
+        !undecided.isEmpty || forwarder.isActive && (forwarder.hasLost || forwarder.hasUnsent(in: engine.term))
+    }
 
     // MARK: Proposals that depend on another leader
 

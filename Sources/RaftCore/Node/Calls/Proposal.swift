@@ -4,24 +4,50 @@ import Synchronization
 
 /// A call that waits for the outcome of one command. Completes exactly once, as committed, rejected or unknown
 /// (rule W1).
+@usableFromInline
 package class Proposal: @unchecked Sendable {
     // Unchecked, because only the driver's queue uses `sessionEntry`. The other properties are immutable, and
     // each subclass says why its own are safe.
-    package let payload: [UInt8]
-    let traits: CommandTraits
+
+    /// The properties that most proposals leave at their defaults. A small object is much cheaper to allocate.
+    private final class Details {
+        let traits: CommandTraits
+        let requiredTerm: Term?
+        let session: SessionRequest?
+        let trace: TraceContext?
+        let isRemote: Bool
+        @exclusivity(unchecked) var sessionEntry: EntryDraft?
+
+        init(
+            traits: CommandTraits, requiredTerm: Term?, session: SessionRequest?, trace: TraceContext?, isRemote: Bool
+        ) {
+            self.traits = traits
+            self.requiredTerm = requiredTerm
+            self.session = session
+            self.trace = trace
+            self.isRemote = isRemote
+        }
+    }
+
+    package final let payload: [UInt8]
+    private let details: Details?
+    final var traits: CommandTraits { details?.traits ?? CommandTraits() }
     /// The version of the state machine that the command needs (rule C9).
     final var version: Int { traits.version }
     /// The only term in which the command may be appended; nil for any term.
-    package let requiredTerm: Term?
+    package final var requiredTerm: Term? { details?.requiredTerm }
     /// The request to a client session, or the idempotency key; nil for a command without either.
-    package let session: SessionRequest?
+    package final var session: SessionRequest? { details?.session }
     /// The entry for `session`, once the driver has added the leader's time.
-    @exclusivity(unchecked) final var sessionEntry: EntryDraft?
+    final var sessionEntry: EntryDraft? {
+        get { details?.sessionEntry }
+        set { details?.sessionEntry = newValue }
+    }
     /// The trace that the proposal belongs to; nil if it is not traced.
-    package let trace: TraceContext?
+    package final var trace: TraceContext? { details?.trace }
     /// Whether a remote client proposes the command. Such a client goes to the leader itself, or the daemon relays its
     /// request (rule W11).
-    let isRemote: Bool
+    final var isRemote: Bool { details?.isRemote ?? false }
     /// Whether the proposal is for the state machine, and not only for the framework.
     final var isCommand: Bool {
         switch session {
@@ -49,6 +75,7 @@ package class Proposal: @unchecked Sendable {
 
     /// Whether the proposal is a command with no session, required term or trait that `Admission.decide` reads.
     final var isPlain: Bool {
+        guard details != nil else { return true }
         guard case nil = session else { return false }
         return requiredTerm == nil && version <= 1 && !traits.needsWriteLock && !traits.freesSpace
     }
@@ -56,6 +83,7 @@ package class Proposal: @unchecked Sendable {
     /// The disk space to reserve if the proposal is a command. A deletion must pass when nothing else fits, so it needs
     /// none, unless it declares that it grows the state first (rule D15).
     final var diskBytes: Int {
+        guard details != nil else { return payload.count }
         let growth = min(max(0, traits.maximumGrowth), 1 << 40)
         return growth > 0 || !traits.freesSpace ? payload.count + growth : 0
     }
@@ -74,11 +102,12 @@ package class Proposal: @unchecked Sendable {
         trace: TraceContext? = nil, isRemote: Bool = false
     ) {
         self.payload = payload
-        self.traits = traits
-        self.requiredTerm = requiredTerm
-        self.session = session
-        self.trace = trace
-        self.isRemote = isRemote
+        if case nil = session, case nil = trace, requiredTerm == nil, !isRemote, traits == CommandTraits() {
+            details = nil
+        } else {
+            details = Details(
+                traits: traits, requiredTerm: requiredTerm, session: session, trace: trace, isRemote: isRemote)
+        }
     }
 
     /// Fails the call with an error.
@@ -96,6 +125,7 @@ extension Proposal: ProposedEntry {
 }
 
 /// A proposal that completes with the state machine's output.
+@usableFromInline
 package class TypedProposal<Output: Sendable>: Proposal, @unchecked Sendable {
     // Unchecked as its superclass is: it holds nothing of its own.
 
@@ -106,20 +136,38 @@ package class TypedProposal<Output: Sendable>: Proposal, @unchecked Sendable {
 /// A proposal that resumes a task, unless that was cancelled (rule W13).
 ///
 /// It does the work of a `CancellableCall` itself, which saves the path of a write an allocation.
+@usableFromInline
 final class TaskProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
     // Unchecked, because the task sets `continuation` before `caller` says that it waits, and only the one thread that
     // `caller` chooses reads it afterwards.
     private let caller = CallerState()
     @exclusivity(unchecked) private var continuation: UnsafeContinuation<Output, any Error>?
 
+    @usableFromInline
+    convenience init(_ payload: [UInt8], traits: CommandTraits) {
+        self.init(payload: payload, traits: traits, requiredTerm: nil)
+    }
+
+    /// Posts the proposal, and returns its output. It is compiled with its caller, which knows the output's type.
+    @inlinable @inline(__always)
+    func run(in mailbox: Mailbox) async throws -> Output {
+        try await withTaskCancellationHandler {
+            try await withUnsafeThrowingContinuation { post(to: mailbox, resuming: $0) }
+        } onCancel: {
+            detachCaller()
+        }
+    }
+
     /// Posts the proposal for a task that waits. If that is already cancelled, resumes it instead.
+    @usableFromInline
     func post(to mailbox: Mailbox, resuming continuation: UnsafeContinuation<Output, any Error>) {
         self.continuation = continuation
         guard caller.beginWaiting() else { return continuation.resume(throwing: RaftError.cancelledBeforeSending) }
-        mailbox.post(proposal: self)
+        mailbox.post(proposal: self, by: .task)
     }
 
     /// Resumes the task at once, because it was cancelled. The proposal itself continues.
+    @usableFromInline
     func detachCaller() {
         if caller.cancel() {
             continuation?.resume(throwing: RaftError.cancelledAfterSending)

@@ -13,6 +13,8 @@ package class StateMachineRead: @unchecked Sendable {
     @exclusivity(unchecked) final var client: ReaderPool.Client = nil
     /// Whether a state machine that has halted for now may answer (rule C13).
     @exclusivity(unchecked) final var acceptsHalt = false
+    /// Whether a task has made it. Such a read only copies the state, and the task does the rest.
+    @exclusivity(unchecked) final var isOfTask = false
 
     package init(_ kind: ReadKind, trace: TraceContext? = nil, mayAskLeader: Bool = false) {
         self.kind = kind

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// A one-shot signal that a node has stopped. Any number of tasks can wait for it.
+/// A one-shot signal that a node has stopped, or that a command has completed. Any number of tasks can wait for it.
 final class Termination: Sendable {
     private struct State {
         var hasEnded = false
@@ -11,7 +11,9 @@ final class Termination: Sendable {
 
     private let state = Mutex(State())
 
-    /// Records that the node has stopped. Only the first call has an effect.
+    var hasEnded: Bool { state.withLock { $0.hasEnded } }
+
+    /// Gives the signal. Only the first call has an effect.
     func end(_ failure: RaftError?) {
         let waiting: [@Sendable (RaftError?) -> Void] = state.withLock { state in
             guard !state.hasEnded else { return [] }

@@ -9,45 +9,68 @@ package struct Waiter: Sendable {
 
 /// A FIFO queue of waiters in log order. They are dequeued as their entries are applied.
 struct WaiterQueue: Sendable {
-    private(set) var all: Deque<Waiter>
+    private var storage: Deque<Waiter>
+    /// The number of waiters at the start of `storage` that were dequeued. An applier shares the storage with its
+    /// request, so removing them there would copy it.
+    private var dequeued = 0
 
-    init() { all = Deque() }
-    init(_ waiters: some Sequence<Waiter>) { all = Deque(waiters) }
+    init() { storage = Deque() }
+    init(_ waiters: some Sequence<Waiter>) { storage = Deque(waiters) }
 
-    var count: Int { all.count }
+    var all: Slice<Deque<Waiter>> { storage[dequeued...] }
+    var count: Int { storage.count - dequeued }
 
     /// The log index of the first waiter; nil if the queue is empty.
-    var firstIndex: LogIndex? { all.isEmpty ? nil : all[0].id.index }
+    var firstIndex: LogIndex? { count == 0 ? nil : storage[dequeued].id.index }
 
-    mutating func append(_ proposals: some Sequence<Proposal>, from first: LogIndex, term: Term) {
+    mutating func append(_ proposals: some Collection<Proposal>, from first: LogIndex, term: Term) {
+        compact()
+        if storage.isEmpty {
+            storage.reserveCapacity(proposals.count)
+        }
         var index = first
         for proposal in proposals {
-            all.append(Waiter(id: LogID(term: term, index: index), proposal: proposal))
+            storage.append(Waiter(id: LogID(term: term, index: index), proposal: proposal))
             index = index.next
         }
     }
 
     /// Appends waiters for later entries.
-    mutating func append(_ later: WaiterQueue) { all.append(contentsOf: later.all) }
+    mutating func append(_ later: WaiterQueue) {
+        compact()
+        storage.append(contentsOf: later.all)
+    }
 
     /// Removes and returns the first waiter if its entry is the one at `index`.
-    mutating func remove(at index: LogIndex) -> Waiter? { firstIndex == index ? all.popFirst() : nil }
+    @inline(__always)
+    mutating func remove(at index: LogIndex) -> Waiter? {
+        guard firstIndex == index else { return nil }
+        dequeued += 1
+        return storage[dequeued - 1]
+    }
 
     /// Removes and returns the waiters for entries up to `index`.
     mutating func remove(through index: LogIndex) -> WaiterQueue {
-        guard let last = all.last, last.id.index > index else {
-            defer { self = WaiterQueue() }
-            return self
+        guard count > 0, storage[storage.count - 1].id.index > index else {
+            return exchange(&self, with: WaiterQueue())
         }
         let taken = WaiterQueue(all.prefix { $0.id.index <= index })
-        all.removeFirst(taken.count)
+        dequeued += taken.count
+        compact()
         return taken
     }
 
     /// Removes and returns the waiters for entries after `index`.
     mutating func remove(after index: LogIndex) -> [Waiter] {
         let taken = Array(all.drop { $0.id.index <= index })
-        all.removeLast(taken.count)
+        storage.removeLast(taken.count)
         return taken
+    }
+
+    /// Releases the waiters that were dequeued.
+    mutating func compact() {
+        if dequeued > 0 {
+            storage.removeFirst(exchange(&dequeued, with: 0))
+        }
     }
 }

@@ -37,6 +37,7 @@ package final class Driver: Job, @unchecked Sendable {
     let health: HealthTracker
     let mailbox: Mailbox
     let onFailure: @Sendable (RaftError) -> Void
+    private let clock: @Sendable () -> UInt64
 
     // Exclusivity needs no runtime check, here and in the components, because nothing that `run` calls can reach the
     // driver except through the mailbox. The check would cost more than the work itself.
@@ -70,6 +71,7 @@ package final class Driver: Job, @unchecked Sendable {
         self.host = host
         self.onFailure = onFailure
         mailbox = host.mailbox
+        clock = host.environment.readClock
         let ownRelease = StateMachineRelease(of: machine)
         library = LibraryPolicy(
             own: store == nil ? nil : ownRelease.library, fingerprint: ownRelease.libraryFingerprint,
@@ -142,7 +144,7 @@ package final class Driver: Job, @unchecked Sendable {
         for _ in 0..<16 {
             let drained = mailbox.drain(into: &contents)
             if drained == .empty { return }
-            now = host.environment.now()
+            now = Instant(nanoseconds: clock())
             start = min(start, now)
             runIteration()
             if phase == .stopped { return completeShutdown() }
@@ -190,6 +192,7 @@ package final class Driver: Job, @unchecked Sendable {
         if phase != .stopped {
             host.endIteration(&engine, at: now)
             alarm.set(min(min(engine.nextDeadline, calls.nextCheck), min(host.storage.nextAlarm, health.nextRound)))
+            alarm.set(min(contents.gatheringDeadline, applyQueue.nextPass))
             if lock.isActive { alarm.set(lock.nextDeadline(at: now)) }
             alarm.set(applyQueue.nextTimer(&engine, at: now))
         }
@@ -332,7 +335,7 @@ package final class Driver: Job, @unchecked Sendable {
                 }
                 observer.committed(through: index, count: max(0, index - applyQueue.dueThrough), at: now)
                 if calls.hasUndecided { decideProposals(through: index) }
-                applyQueue.commit(through: index, &engine)
+                applyQueue.commit(through: index, &engine, at: now)
             }
             sendMessages()
         }
@@ -410,6 +413,11 @@ package final class Driver: Job, @unchecked Sendable {
     func handleAlarm() {
         observer.recordTimerDelay(late: now - alarm.deadline)
         alarm.reset()
+        if now >= contents.gatheringDeadline {
+            mailbox.endGathering(ifDueAt: now)
+            contents.gatheringDeadline = .distantFuture
+        }
+        applyQueue.handleAlarm(&engine, at: now)
         stopIfRolledBack()
         announceAdmission()
         if now >= engine.nextDeadline { step(.deadlineReached) }

@@ -32,7 +32,7 @@ package final class NodeHost: @unchecked Sendable {
         _ startup: NodeStartup, _ engine: RaftEngine, storage: any LogStorage, storageQueue: any SerialQueue,
         peers: PeerStore?, transport: any Transport, environment: any RuntimeEnvironment
     ) {
-        let mailbox = Mailbox(startup.options, on: environment.driverQueue)
+        let mailbox = Mailbox(startup.options, in: environment)
         node = startup.node
         clusterName = startup.clusterName
         liveness = startup.liveness

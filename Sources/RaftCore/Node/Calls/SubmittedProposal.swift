@@ -1,0 +1,102 @@
+import RaftMembership
+import RaftTracing
+import Synchronization
+
+/// The end of a submitted command. It is not nested, because a generic type would be looked up at each use.
+private struct SubmissionState {
+    var isCompleted = false
+    /// The signal for the tasks that wait; nil as long as none needs it.
+    var end: Termination?
+}
+
+/// A proposal that keeps its outcome for tasks that ask later.
+@usableFromInline
+final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
+    // Unchecked, because the outcome is written once, before the lock publishes `isCompleted`, and read after that.
+    private let state = Mutex(SubmissionState())
+    /// Ends the span of the call; nil if it is not traced. It is set before the proposal is posted.
+    @exclusivity(unchecked) private var endSpan: (@Sendable (RaftError?) -> Void)?
+    @exclusivity(unchecked) private var failure: (any Error)?
+    /// The memory for the output. The type of an optional property would be looked up at each use.
+    @usableFromInline let output = UnsafeMutablePointer<Output>.allocate(capacity: 1)
+
+    @usableFromInline
+    convenience init(_ payload: [UInt8], traits: CommandTraits) {
+        self.init(payload: payload, traits: traits, requiredTerm: nil)
+    }
+
+    /// Creates a proposal within a span, which continues the task's trace.
+    convenience init(_ payload: [UInt8], traits: CommandTraits, tracedBy tracer: RaftTracer) {
+        let span = tracer.startSpan(.propose, in: tracer.currentTrace)
+        self.init(payload: payload, traits: traits, trace: span?.context)
+        if let span {
+            endSpan = { tracer.end(span, with: $0) }
+        }
+    }
+
+    deinit {
+        if failure == nil, isCompleted {
+            output.deinitialize(count: 1)
+        }
+        output.deallocate()
+    }
+
+    /// Posts the command, unless it must wait or its task is cancelled.
+    @usableFromInline
+    func post(ifReadyFor window: SubmissionWindow) -> Bool {
+        window.isOpen && !Task.isCancelled && post(to: window) == nil
+    }
+
+    /// Posts the command if the window has capacity.
+    /// - Returns: Nil if it was posted, or else the signal after which there is capacity.
+    func post(to window: SubmissionWindow) -> Termination? {
+        if let signal = window.admit(bytes: entrySize, endingAt: { end }) { return signal }
+        window.mailbox.post(proposal: self, by: .pipeline)
+        return nil
+    }
+
+    @usableFromInline var isCompleted: Bool { state.withLock { $0.isCompleted } }
+
+    /// Throws the error of a proposal that has completed. Otherwise `output` is initialised.
+    @usableFromInline
+    func checkSuccess() throws(RaftError) {
+        if let failure { throw failure as? RaftError ?? RaftError(.failed, "\(failure)") }
+    }
+
+    /// Waits for the completion, or throws `cancelled`. A gathering ends, since the task submits nothing more.
+    @usableFromInline
+    func wait(flushing mailbox: Mailbox) async throws(RaftError) {
+        mailbox.endGathering()
+        do { _ = try await end?.waitUnlessCancelled() } catch { throw .cancelledAfterSending }
+    }
+
+    /// The signal of the completion; nil after it.
+    private var end: Termination? {
+        state.withLock { state in
+            guard !state.isCompleted else { return nil }
+            state.end = state.end ?? Termination()
+            return state.end
+        }
+    }
+
+    override func succeed(_ output: Output, at index: LogIndex) {
+        self.output.initialize(to: output)
+        endSpan?(nil)
+        complete()
+    }
+
+    override func fail(_ error: RaftError) {
+        failure = error
+        endSpan?(error)
+        complete()
+    }
+
+    private func complete() {
+        let end = state.withLock { state in
+            assert(!state.isCompleted, "a call completes exactly once (rule W1)")
+            state.isCompleted = true
+            return state.end.take()
+        }
+        end?.end(nil)
+    }
+}
