@@ -74,7 +74,7 @@ extension LogDatabase {
     private func checkpointIfDue(before bytes: Int) throws {
         if let pages = connection.uncopiedPages, pages == 0 || pages * Self.pageSize + bytes <= reserve / 4 { return }
         // A copy-on-write file system needs space also to overwrite. The commits then stay in the write-ahead log.
-        _ = try unlessFull { try connection.checkpoint() }
+        _ = try unlessFull { try checkpoint() }
     }
 
     /// Returns the result of `body`; nil if the disk was full.
@@ -144,7 +144,7 @@ extension LogDatabase {
         let size = try pageBytes()
         guard size < before else { return }
         // Only then has the file no page in use beyond that size.
-        try connection.checkpoint()
+        try checkpoint()
         if try files.database.size() > size + reserve { try files.database.truncate(to: size + reserve) }
     }
 }

@@ -170,13 +170,21 @@ final class LogDatabase: @unchecked Sendable {
         }
     }
 
+    /// Copies the write-ahead log to the database file.
+    ///
+    /// If a frame is corrupt later, SQLite puts the earlier ones over that newer file. Only the number of the last commit
+    /// shows that, so it must survive a power failure from now on (rule D11).
+    func checkpoint() throws {
+        files.recordLastCommit(highestCommit, syncs: true)
+        try connection.checkpoint()
+    }
+
     /// Leaves the whole log in the database file. Does nothing unless this connection has written.
     func prepareToClose() throws {
         guard connection.uncopiedPages != nil, lostCommits == nil else { return }
         try connection.rollBack()
-        try connection.checkpoint()
+        try checkpoint()
         try files.emptyWriteAheadLog()
-        files.recordLastCommit(state.commit, syncs: true)
     }
 }
 

@@ -88,6 +88,27 @@ struct SQLiteStorageTests {
         #expect(try next.recover().hardState == StorageSamples.hardState(2))
     }
 
+    @Test("A corrupt frame that a checkpoint has copied is found after a power failure too (D11)")
+    func lostCommitsAfterCheckpoint() throws {
+        _ = try killedAfterTenCommits()
+        let (_, states) = try CrashStates.record(in: data, with: .systemCalls, ignoring: ["LOCK"]) {
+            let storage = try open()
+            defer { storage.close() }
+            for index in 11...13 as ClosedRange<UInt64> {
+                try storage.commit([StorageBatch(entries: StorageSamples.commands(LogIndex(index), 1))])
+            }
+        }
+        // The database file has all three commits, and the write-ahead log is not emptied yet.
+        let database = states.inodes["raft.sqlite"]
+        let synced = try #require(states.calls.lastIndex { $0.kind == .sync && $0.file == database }) + 1
+        var images: [DirectoryImage] = []
+        var random = SeededRandom(seed: 1)
+        states.powerLost(from: synced, through: synced, most: 0, using: &random) { images.append($0.image) }
+        var image = try #require(images.first).without(["LOCK"])
+        image.files["raft.sqlite-wal"]?[32 + 3 * 4120 + 100] ^= 1
+        #expect(try startError(on: image)?.message.contains("but it had commit 13") == true)
+    }
+
     @Test("A database that is missing or empty is not replaced by a new one (D11)", arguments: [nil, [UInt8]()])
     func lostDatabase(content: [UInt8]?) throws {
         var image = try killedAfterTenCommits()
