@@ -6,7 +6,8 @@ usage: check-upgrade.py [keyvalue] [sql]
 In each direction, one node is killed, one loses its data and gets a snapshot from the other release, and the leader is stopped.
 These two rollouts hold the version. A third one upgrades with the default, so that the cluster raises its version.
 While a node is down, the other two must acknowledge writes. After each step all members must have the same digest and every
-acknowledged write, and both releases must be able to lead.
+acknowledged write, and both releases must be able to lead. An SQL database that has got checksums must not open in 0.1.0, so its
+node goes back as the changelog says.
 
 BINARIES is the directory of the new raftd and raftctl, and OLD_BINARIES that of the old ones, which need the same SQLite. Without
 it, the last release in scripts/releases.txt is built once, below .build/releases. BRIEF=1 writes less, and does not go back.
@@ -83,6 +84,8 @@ class Upgraded(Cluster):
             shutil.rmtree(self.directory / str(node))
             self.must("snapshot", on=3)
             self.must("compact-log", on=3)
+        elif self.machine == "sql" and programs != NEW:
+            self.take_database_back(node, programs)
         log = self.directory / f"{node}.log"
         start = log.stat().st_size
         self.release[node] = programs
@@ -91,6 +94,17 @@ class Upgraded(Cluster):
             wait_until(f"node {node} installs a snapshot", lambda: b"raft.snapshot.installed" in log.read_bytes()[start:])
         # An erased node can lead only after the cluster has promoted it again.
         self.lead(node, writes)
+
+    def take_database_back(self, node, programs):
+        """Checks that the old release leaves the database alone, and then removes it."""
+        files = list((self.directory / str(node)).glob("state.sqlite*"))
+        def contents():
+            return {file: file.read_bytes() for file in files if file.is_file()}
+        before = contents()
+        ran = subprocess.run([programs / "raftd", "run", "--config", self.directory / f"{node}.yaml"], capture_output=True, timeout=60)
+        if ran.returncode == 0 or b"state.sqlite-part" not in ran.stderr or contents() != before:
+            sys.exit(f"FAILED: the old release has not left the database of node {node} alone: {ran.stderr[-500:]}")
+        subprocess.run(["rm", "-r", *files], check=True)
 
     def check(self, writes, step):
         digests = [member.get("digest") for member in json.loads(self.must("verify", "--output=json"))["members"]]
@@ -127,6 +141,8 @@ for machine in sys.argv[1:] or MACHINES:
     with Upgraded(machine, old) as cluster:
         if machine == "sql":
             cluster.must("sql", "CREATE TABLE item (id INTEGER PRIMARY KEY, value TEXT, token)")
+            # The digests have these row ids, which a plain VACUUM would change.
+            cluster.must("sql", "CREATE TABLE gaps (a CHECK (a > 0)); INSERT INTO gaps (rowid, a) VALUES (7, 1), (90, 2)")
         with load([cluster.client_socket(node) for node in cluster.nodes], cluster.command) as writes:
             for name, programs, ways in rollouts:
                 cluster.holds_version = ways is FAULTS

@@ -123,10 +123,8 @@ final class JobsTests {
             default: return .setPriority(name: name, priority: random.index(below: 3))
             }
         }
-        var options = StoredStateMachineConformanceOptions()
-        options.hasChecksums = false  // SQLite has none
         let suite = StoredStateMachineConformance<GRDBMachine<JobQueue>>(
-            options: options, make: { directory in GRDBMachine(JobQueue(), at: directory + "/jobs.sqlite") },
+            make: { directory in GRDBMachine(JobQueue(), at: directory + "/jobs.sqlite") },
             command: command, queries: [.job(name: "job 0"), .waiting(limit: 3)],
             state: { db in try Job.order(sql: "id").fetchAll(db) })
         try await suite.check().requireConformance()

@@ -74,8 +74,9 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     public static func traits(of command: Command) -> CommandTraits { Machine.traits(of: command) }
     public var metrics: [StateMachineMetric] { database.metrics }
     public var health: StateHealth {
-        let problems = [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
-        return StateHealth(corruption: database.corruption, problems: problems)
+        var health = database.health
+        health.problems += [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
+        return health
     }
 
     // MARK: Commands
@@ -127,8 +128,14 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     }
 
     public func commit(_ changes: [StateRecord]) throws {
-        if let versionInUse { try migrate(to: versionInUse) }
-        let timer = try readTimer()
+        let timer: CommandTimer<Command>?
+        do {
+            if let versionInUse { try migrate(to: versionInUse) }
+            timer = try readTimer()
+        } catch let error as StorageError where error.code == .corrupt {
+            // This error would stop the node. A state machine that halts gets a snapshot instead (rule C18).
+            throw StepFailed(description: error.message)
+        }
         try database.commit(changes)
         nextTimer = timer
         if !migrations.isEmpty { reportMigrations() }
@@ -206,13 +213,15 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     public func usableVersion() -> Int {
         var usable = 1
         do {
-            let present = try presentVersion()
+            // A corrupt database will be replaced, so the node is like a new one.
+            let readable = Result { try presentVersion() }
+            let present = database.corruption == nil ? try readable.get() : 0
             usable = max(1, present)
             guard usable < Machine.version else { return Machine.version }
             let copy = makeTemporary()
             defer { copy.close() }
             _ = try copy.open()
-            try copy.createSchema(of: self)
+            if present > 0 { try copy.createSchema(of: self) }
             for version in present + 1...Machine.version {
                 copy.advance(to: EntryPosition(index: .zero, version: version))
                 try copy.commit([])
@@ -232,7 +241,6 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
 
     private func createSchema(of original: GRDBMachine) throws {
         let version = try original.presentVersion()
-        guard version > 0 else { return }
         let statements = try original.database.inspect { try $0.use { try $0.statementsOfSchema() } }
         try database.runSetup(step: 0, randomKey: nil) { connection in
             try connection.use { db in

@@ -317,9 +317,10 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         return {}
     }
     public var health: StateHealth {
-        StateHealth(
-            corruption: database.corruption, problems: options.limits.slowQueries?.problems ?? [],
-            progress: draft.progress)
+        var health = database.health
+        health.problems += options.limits.slowQueries?.problems ?? []
+        health.progress &+= draft.progress
+        return health
     }
 
     public func measureDisk() -> DiskSpace? {

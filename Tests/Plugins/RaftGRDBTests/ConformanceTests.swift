@@ -41,7 +41,6 @@ struct ConformanceTests {
         var options = StoredStateMachineConformanceOptions()
         options.seed = seed
         options.recorder = .systemCalls
-        options.hasChecksums = false
         let suite = StoredStateMachineConformance(
             options: options, make: { GRDBMachine(Scripts(), at: $0 + "/state", writeAheadLimit: writeAheadLimit) },
             command: Self.command,
@@ -62,10 +61,8 @@ struct ConformanceTests {
 
     @Test("The notes of the guide conform", .slow)
     func notes() async throws {
-        var options = StoredStateMachineConformanceOptions()
-        options.hasChecksums = false
         let suite = StoredStateMachineConformance<GRDBMachine<NotesOfTheGuide>>(
-            options: options, make: { directory in GRDBMachine(NotesOfTheGuide(), at: directory + "/notes") },
+            make: { directory in GRDBMachine(NotesOfTheGuide(), at: directory + "/notes") },
             command: { random in "note \(random.index(below: 9))" },
             state: { db in try String.fetchAll(db, sql: "SELECT text FROM note ORDER BY rowid") })
         try await suite.check().requireConformance()

@@ -90,7 +90,7 @@ struct DatabaseFileTests {
         #expect(try store.answer("SELECT count(*) FROM sqlite_raft") == ["0"])
         store.close()
         let files = try FileManager.default.contentsOfDirectory(atPath: directory.path + "/a/b c")
-        #expect(files.sorted() == ["d?e#f%41", "d?e#f%41-lock"])
+        #expect(files.sorted() == ["", "-lock", "-part", "-sync"].map { "d?e#f%41" + $0 })
     }
 
     @Test("The temporary files of commands and reads are beside the database, and leave nothing behind")
@@ -116,6 +116,37 @@ struct DatabaseFileTests {
             #expect(try rows.next() != nil && countScratchFiles() == 1)
         }
         #expect(try FileManager.default.contentsOfDirectory(atPath: folder).allSatisfy { $0.hasPrefix("state") })
+    }
+
+    /// Closes the store, and flips a bit of its file.
+    private func flipBit(of one: OpenStore, at place: (Data) -> Int?) throws {
+        one.store.close()
+        var file = try Data(contentsOf: URL(filePath: one.path))
+        file[try #require(place(file))] ^= 1
+        try file.write(to: URL(filePath: one.path))
+    }
+
+    @Test("A node whose database is too corrupt to open offers its version, and works after an install (C10, C18)")
+    func unreadable() throws {
+        let one = try OpenStore()
+        try one.commit("INSERT INTO item (name) VALUES ('a')")
+        let snapshot = try one.snapshot()
+        try flipBit(of: one) { _ in 0 }
+        #expect(try one.store.open().isEmpty)
+        #expect(one.store.usableVersion() == Scripts.version)
+        try one.store.install(source(of: snapshot), records: [])
+        #expect(try one.commit("SELECT name FROM item") == ["a"])
+    }
+
+    @Test("A command that catches the error of a corrupt page is not committed (C18)")
+    func caughtCorruption() throws {
+        let one = try OpenStore()
+        try one.commit("INSERT INTO item (value) VALUES ('needle')")
+        try flipBit(of: one) { $0.range(of: Data("needle".utf8))?.lowerBound }
+        _ = try one.store.open()
+        _ = try? one.apply(Scripts.Command("SELECT value FROM item", catching: .andGoOn))
+        let error = #expect(throws: (any Error).self) { try one.store.commit([]) }
+        #expect("\(error as Any)".contains("has a wrong checksum"))
     }
 
     // MARK: Snapshots and digests

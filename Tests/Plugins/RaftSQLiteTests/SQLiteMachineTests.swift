@@ -405,7 +405,6 @@ struct SQLiteMachineTests {
         var options = StoredStateMachineConformanceOptions()
         // The files are those of `GRDBMachine`, whose tests cut the power in every run.
         options.recorder = isProving ? .systemCalls : nil
-        options.hasChecksums = false
         let table: SQLStatement = "CREATE TABLE IF NOT EXISTS t (a UNIQUE, b DEFAULT (random()), c)"
         let suite = StoredStateMachineConformance(
             options: options, make: { SQLiteMachine(at: $0 + "/db") },

@@ -25,6 +25,9 @@ extension RealProcesses {
             let query = "SELECT group_concat(quote(value), ' ') FROM (SELECT value FROM item ORDER BY id)"
             let rows = try await kept.ask("sql", "--consistency=stale", "--output=json", query)
             #expect(rows.contains(#""'new' X'00FF' NULL -7 1.5 'text'""#))
+            // Its pages have got checksums, for which each reserves 8 bytes.
+            try await kept.cluster.stop(1)
+            #expect(try kept.read("1/state.sqlite")[20] == 8)
         }
 
         static let formats = [
@@ -32,7 +35,10 @@ extension RealProcesses {
                 // The record has its version, a term and an index, and then the cluster.
                 let cluster = try kept.read("1.mark").subdata(in: 16..<32)
                 try kept.change("1/state.sqlite") {
-                    for place in $0.places(of: cluster) { $0[place.lowerBound - 20] = 9 }
+                    for place in $0.places(of: cluster) {
+                        $0[place.lowerBound - 20] = 9
+                        $0.sealPage(containing: place.lowerBound)
+                    }
                 }
             },
             LaterFormat("the snapshot of a database", of: "sql", .restore("snapshot-")) {

@@ -6,6 +6,18 @@ import RaftMembership
 import RaftProcesses
 import Testing
 
+@testable import RaftSQLite
+
+extension Data {
+    /// Renews the checksum of a page of a database, so that a change is not found as corruption.
+    mutating func sealPage(containing offset: Int) {
+        let start = offset - offset % PageChecksums.pageSize
+        withUnsafeMutableBytes { (bytes: UnsafeMutableRawBufferPointer) in
+            if let file = bytes.baseAddress { PageChecksums.seal(file + start, at: start) }
+        }
+    }
+}
+
 extension RealProcesses {
     @Suite("raftctl verify with the state machine sql")
     struct VerifySQLTests {
@@ -24,6 +36,7 @@ extension RealProcesses {
             var bytes = try Data(contentsOf: file)
             let name = try #require(bytes.range(of: Data("Lovelace".utf8)))
             bytes.replaceSubrange(name, with: "Loveless".utf8)
+            bytes.sealPage(containing: name.lowerBound)
             try bytes.write(to: file)
             try cluster.start(3)
             try await cluster.settledLeader()

@@ -25,7 +25,7 @@ struct SQLTableTests {
     func sizes() {
         let sizes = DatabaseFileSizes(files: [
             ("state.sqlite", 1000), ("state.sqlite-wal", 100), ("raft.mdb", 5000), ("raft.journal", 500),
-            ("snapshot-00000000.building", 300), ("state.sqlite-part", 100),
+            ("snapshot-00000000.building", 300), ("state.sqlite-recv", 100),
         ])
         #expect(sizes.overhead == 1.5 && sizes.copies == 400 && sizes.log == 5500)
     }

@@ -19,7 +19,7 @@ struct DatabaseFileSizes: Hashable, Sendable {
             switch name {
             case "state.sqlite": database += bytes
             case "raft.mdb", "raft.journal": log += bytes
-            case "state.sqlite-part", "state.sqlite-new": copies += bytes
+            case "state.sqlite-recv", "state.sqlite-copy", "state.sqlite-new": copies += bytes
             case _ where name.hasPrefix("snapshot-"): copies += bytes
             default: other += bytes
             }

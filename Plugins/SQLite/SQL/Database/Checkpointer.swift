@@ -25,11 +25,13 @@ import Darwin
 /// The growth during a snapshot does not count, because an interrupted transfer would never complete. The view
 /// reports that growth, and the node bounds it (rule S14).
 ///
-/// `@unchecked Sendable`: the background thread uses only `connection`, `outcome` and constants. The writer uses
-/// `connection` only while `running` is empty.
+/// `@unchecked Sendable`: the background thread uses only the connections, `outcome` and constants. The writer uses
+/// the connections only while `running` is empty.
 final class Checkpointer: @unchecked Sendable {
     private let path: String
-    private let connection: RawConnection
+    let connection: RawConnection
+    /// The connection that holds a read transaction during each checkpoint that runs beside writes.
+    private let reader: RawConnection
     /// The limit, in pages.
     private let limit: Int
     private let pageSize: Int
@@ -46,9 +48,13 @@ final class Checkpointer: @unchecked Sendable {
     /// The error of a failed checkpoint. A failed sync is final (rule D2).
     private var failure: (any Error)?
 
-    init(at path: String, limitInBytes: Int) throws {
-        self.path = path
-        connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
+    init(of file: FileIntegrity, limitInBytes: Int) throws {
+        path = file.path
+        connection = try RawConnection(file.uri(), isReadOnly: false)
+        reader = try RawConnection(file.uri(), isReadOnly: true)
+        sqlite3_busy_timeout(reader.handle, 1000)
+        // The first read opens the files, whose names may later belong to an installed snapshot.
+        try reader.run("PRAGMA schema_version")
         try connection.setPragmas()
         try connection.execute("PRAGMA schema_version")
         pageSize = max(512, Int(try connection.run("PRAGMA page_size")))
@@ -58,6 +64,7 @@ final class Checkpointer: @unchecked Sendable {
 
     func close() {
         wait()
+        reader.close()
         connection.close()
     }
 
@@ -132,21 +139,33 @@ final class Checkpointer: @unchecked Sendable {
     }
 
     /// Copies pages until it has caught up with the writer, and returns false if a reader prevents that.
-    private func copyPages() throws -> Bool {
+    func copyPages() throws -> Bool {
         var before: Int32 = 0
         for _ in 0..<8 {
-            var logged: Int32 = 0
-            var copied: Int32 = 0
-            guard
-                sqlite3_wal_checkpoint_v2(connection.handle, "main", SQLITE_CHECKPOINT_PASSIVE, &logged, &copied)
-                    == 0
-            else { throw SQLiteFailure(lastOf: connection.handle) }
+            let (logged, copied) = try checkpointBesideWrites()
             try syncDatabase()
             if Int(copied - before) <= limit / 256 { return Int(logged - copied) <= limit / 64 }
             before = copied
         }
         // The writer is faster than the disk, so it must wait.
         return true
+    }
+
+    /// Runs a passive checkpoint, and returns the number of pages in the log, and how many of them are copied.
+    ///
+    /// Before 3.51.3, SQLite does not notice if a writer starts the log again just after a checkpoint has read its
+    /// length. It then marks the new pages as copied, and so loses them: the "WAL-reset bug". A read transaction prevents
+    /// that. If it uses the log, the log cannot start again. If it does not, no checkpoint can copy or mark a page.
+    private func checkpointBesideWrites() throws -> (logged: Int32, copied: Int32) {
+        defer { if reader.isInTransaction { _ = try? reader.run("ROLLBACK") } }
+        try reader.run("BEGIN")
+        // Unlike a query, this needs no schema.
+        try reader.run("PRAGMA schema_version")
+        var logged: Int32 = 0
+        var copied: Int32 = 0
+        guard sqlite3_wal_checkpoint_v2(connection.handle, "main", SQLITE_CHECKPOINT_PASSIVE, &logged, &copied) == 0
+        else { throw SQLiteFailure(lastOf: connection.handle) }
+        return (logged, copied)
     }
 
     /// Syncs the copied pages. SQLite leaves that to the checkpoint that reaches the end, for which writes wait.
@@ -159,6 +178,8 @@ final class Checkpointer: @unchecked Sendable {
     }
 
     /// Copies the rest, and waits until no reader uses the log. Returns whether the next write starts it again.
+    ///
+    /// Nothing writes meanwhile.
     private func restartLog(waiting milliseconds: Int, mode: Int32 = SQLITE_CHECKPOINT_RESTART) -> Bool {
         sqlite3_busy_handler(
             connection.handle,

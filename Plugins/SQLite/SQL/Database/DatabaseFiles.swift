@@ -14,17 +14,24 @@ import Darwin
 /// |---|---|
 /// | none, `-wal`, `-shm`, `-journal` | SQLite's own files |
 /// | `-lock` | nothing; the node holds an `flock` on it |
-/// | `-part` | a snapshot that is being installed; deleted at a start |
-/// | `-new` | a complete snapshot. From the moment when it has this name, it is the state |
+/// | `-sync` | the ``CheckpointRecord`` |
+/// | `-part` | nothing; this folder is the *barrier* against release 0.1.0 |
+/// | `-recv`, `-copy` | a snapshot that is being installed, and a database that is being made; deleted at a start |
+/// | `-new` | a complete database. From the moment when it has this name, it is the state |
 ///
-/// Only SQLite opens the database itself: closing another descriptor would drop SQLite's POSIX locks.
+/// Release 0.1.0 would write pages without checksums, if only in the checkpoint with which it closes a database that it
+/// has refused. But it first deletes the file `-part`, and does not start if it cannot. So that name is a folder from
+/// before the state has checksums.
+///
+/// While SQLite has the database open, nothing else opens it: closing that descriptor would drop SQLite's POSIX locks.
 final class DatabaseFiles {
     /// The absolute path, without symbolic links, as SQLite uses it to name its other files.
     let path: String
     private let folder: String
     private let lock: Int32
 
-    var partPath: String { path + "-part" }
+    var receivedPath: String { path + "-recv" }
+    var copyPath: String { path + "-copy" }
 
     /// Locks the database, and creates its folder if there is none.
     init(locking given: String) throws {
@@ -50,29 +57,59 @@ final class DatabaseFiles {
         close(lock)
     }
 
-    /// Completes or undoes an install that a crash has interrupted, and creates an empty database if there is none.
+    /// Completes or undoes an install that a crash has interrupted.
     func prepare() throws {
-        try remove("-part")
+        try removeUnfinished()
         if access(path + "-new", F_OK) == 0 { try switchToNew() }
-        let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard file >= 0 || errno == EEXIST else { throw StorageError(cannot: "create", path) }
-        if file >= 0 { close(file) }
     }
 
-    /// Makes the synced file at `partPath` the state.
-    func acceptPart() throws { try move("-part", to: "-new") }
+    /// Deletes the files that have not become the state.
+    func removeUnfinished() throws {
+        try remove("-recv", "-recv-journal", "-copy", "-copy-journal")
+        // Release 0.1.0 receives a snapshot under the name of the barrier.
+        if !Self.hasBarrier(at: path) { try remove("-part") }
+    }
+
+    /// Whether the database is missing, or has no byte.
+    func isEmpty() throws -> Bool {
+        var status = stat()
+        if stat(path, &status) == 0 { return status.st_size == 0 }
+        guard errno == ENOENT else { throw StorageError(cannot: "open", path) }
+        return true
+    }
+
+    /// Makes a synced file the state.
+    func accept(_ file: String, hasChecksums: Bool) throws {
+        if hasChecksums { try createBarrier() }
+        try File.rename(file, to: path + "-new")
+    }
+
+    static func hasBarrier(at path: String) -> Bool { access(path + "-part/.", F_OK) == 0 }
+
+    func createBarrier() throws {
+        guard !Self.hasBarrier(at: path) else { return }
+        guard mkdir(path + "-part", 0o700) == 0 else { throw StorageError(cannot: "create", path + "-part") }
+        try syncFolder()
+    }
+
+    /// Lets release 0.1.0 use the files again. If that fails, it only does not start.
+    func removeBarrier() { rmdir(path + "-part") }
 
     /// Puts the new database in the place of the old one. Connections that are open keep the old files.
     private func switchToNew() throws {
         // SQLite would apply the old write-ahead log to the new database, so the order matters also at a power cut.
         try syncFolder()
-        try remove("-wal", "-shm", "-journal")
+        try remove("-wal", "-shm", "-journal", CheckedDatabase.recordSuffix)
         try syncFolder()
-        try move("-new", to: "")
+        try File.rename(path + "-new", to: path)
         try syncFolder()
     }
 
-    func removeDatabase() throws { try remove("-part", "-new", "-wal", "-shm", "-journal", "") }
+    func removeDatabase() throws {
+        try removeUnfinished()
+        try remove("-new", "-wal", "-shm", "-journal", CheckedDatabase.recordSuffix, "")
+        removeBarrier()
+    }
 
     func remove(_ suffixes: String...) throws {
         for suffix in suffixes where unlink(path + suffix) != 0 && errno != ENOENT {
@@ -112,11 +149,8 @@ final class DatabaseFiles {
         return text.unicodeScalars.map { escapes[$0] ?? String($0) }.joined()
     }
 
-    private func move(_ suffix: String, to other: String) throws {
-        try File.rename(path + suffix, to: path + other)
-    }
-
-    private static func resolve(_ path: String) -> String? {
+    /// Returns the absolute path of a file, without symbolic links; nil if it does not exist.
+    static func resolve(_ path: String) -> String? {
         guard let resolved = realpath(path, nil) else { return nil }
         defer { free(resolved) }
         return String(cString: resolved)

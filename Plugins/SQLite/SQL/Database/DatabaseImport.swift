@@ -31,29 +31,29 @@ extension ReplicatedDatabase {
         finish: () -> String = { "" }
     ) throws -> ImportedState {
         try Self.requireWholePages(in: file)
+        // The file may be that of a node.
+        let checked = try CheckedDatabase(at: DatabaseFiles.resolve(file) ?? file, isOwn: false) {}
         let trial = makeTemporary()
         _ = try trial.open()
         // Closing the trial deletes these files.
-        let scratch = trial.path + "-new"
-        let copy = trial.path + "-part"
+        let scratch = trial.path + "-recv"
+        let copy = trial.path + "-copy"
         var notes: [String] = []
         try withStorageErrors(at: file) {
-            try Self.use(try openSource(file)) { connection, source in
-                try Self.require(none: try Self.problems(ofFormat: source), in: file)
-                let keys = try ImportedKeys(of: source)
-                try Self.require(none: try problems(connection, trial) + keys.problems, in: file)
-                notes = keys.notes
-                try Self.copyPages(of: source, to: scratch)
+            try Self.requireIntactPages(of: checked) {
+                try Self.use(try openSource(file, checked)) { connection, source in
+                    try Self.require(none: try Self.problems(ofFormat: source), in: file)
+                    let keys = try ImportedKeys(of: source)
+                    try Self.require(none: try problems(connection, trial) + keys.problems, in: file)
+                    notes = keys.notes
+                    try Self.copyPages(of: source, to: scratch)
+                }
             }
             defer { unlink(scratch) }
-            // With a read-only connection, VACUUM changes the row ids of a table with a CHECK constraint.
             try Self.use(try connect(ScratchFiles.uri(of: scratch), false)) { _, source in
                 try source.execute("PRAGMA ignore_check_constraints = ON")
                 try Self.require(none: try Self.problems(ofRows: source), in: file)
-                try source.execute("PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE")
-                try withStorageErrors(at: copy) {
-                    _ = try source.texts("VACUUM INTO ?1", DatabaseFiles.uri(of: copy))
-                }
+                try source.vacuum(into: copy)
             }
         }
         return try withStorageErrors(at: copy) {
@@ -70,6 +70,16 @@ extension ReplicatedDatabase {
         }
     }
 
+    /// Runs `body`, and throws if a checksum was wrong before it or in it. The copy would get valid ones (rule C18).
+    private static func requireIntactPages(of checked: CheckedDatabase?, during body: () throws -> Void) throws {
+        let result = Result { if checked?.findings.first == nil { try body() } }
+        guard let corruption = checked?.findings.first else { return try result.get() }
+        throw StorageError(
+            .corrupt,
+            "\(corruption); if sqlite3 has changed the file, or if you have no better one and accept wrong values, "
+                + "restore the copy that sqlite3 makes with VACUUM INTO 'FILE'")
+    }
+
     /// Throws if a file ends within a page. SQLite would fill that page with zeros, and its checks would not notice.
     private static func requireWholePages(in path: String) throws {
         let file = try File(opening: path)
@@ -82,7 +92,7 @@ extension ReplicatedDatabase {
     }
 
     /// Runs `body` on a deep stack, and closes the connection.
-    private static func use(_ connection: Connection, _ body: (Connection, RawConnection) throws -> Void) throws {
+    static func use(_ connection: Connection, _ body: (Connection, RawConnection) throws -> Void) throws {
         let raw = RawConnection(borrowing: connection.handle)
         defer {
             raw.close()
@@ -106,18 +116,19 @@ extension ReplicatedDatabase {
         }
     }
 
-    private func openSource(_ file: String) throws -> Connection {
-        func open(_ options: String) throws -> Connection {
-            let connection = try connect(DatabaseFiles.uri(of: file) + options, true)
+    private func openSource(_ file: String, _ checked: CheckedDatabase?) throws -> Connection {
+        let uri = checked.map { ScratchFiles.uri(of: DatabaseFiles.resolve(file) ?? file) + $0.parameter }
+        func open(_ option: String) throws -> Connection {
+            let connection = try connect((uri.map { $0 + "&" } ?? DatabaseFiles.uri(of: file) + "?") + option, true)
             try RawConnection(borrowing: connection.handle).execute("SELECT 1 FROM sqlite_master WHERE 0")
             return connection
         }
-        do { return try open("") } catch let failure as SQLiteFailure {
+        do { return try open("immutable=0") } catch let failure as SQLiteFailure {
             // SQLite wants to create a write-ahead log beside the file, but the folder may be read-only.
             guard [SQLITE_CANTOPEN, SQLITE_READONLY].contains(failure.code & 0xff),
                 access(file + "-wal", F_OK) != 0, access(file + "-journal", F_OK) != 0
             else { throw StorageError(.corrupt, "\(file) cannot be read: \(failure)") }
-            return try open("?immutable=1")
+            return try open("immutable=1")
         }
     }
 

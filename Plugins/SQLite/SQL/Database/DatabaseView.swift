@@ -20,7 +20,7 @@ final class DatabaseView: SnapshotView {
     private let isChecked = Atomic(false)
 
     init(of file: FileIntegrity, countedIn views: ViewCounter) throws {
-        let connection = try RawConnection(ScratchFiles.uri(of: file.path), isReadOnly: true)
+        let connection = try RawConnection(file.uri(), isReadOnly: true)
         sqlite3_busy_timeout(connection.handle, 1000)
         // A table without row ids needs its collations to be opened, but a scan never calls them.
         sqlite3_collation_needed(connection.handle, nil) { _, handle, _, name in

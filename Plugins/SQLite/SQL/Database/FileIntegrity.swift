@@ -16,6 +16,21 @@ struct DatabaseCorruption: Error, CustomStringConvertible {
     var haltsCommits = false
 }
 
+/// The corruption that was found in one database. Any thread may use it.
+final class CorruptionFindings: Sendable {
+    private let found = Mutex<DatabaseCorruption?>(nil)
+
+    /// The first corruption, or the first that halts commits.
+    var first: DatabaseCorruption? { found.withLock { $0 } }
+
+    func record(_ corruption: DatabaseCorruption) {
+        found.withLock { found in
+            guard found == nil || (corruption.haltsCommits && found?.haltsCommits == false) else { return }
+            found = corruption
+        }
+    }
+}
+
 /// The corruption that any query, draft or view has found in one database file (rule C18). Any thread may use it.
 ///
 /// An install creates a new object, so a read that finishes on the old file cannot mark the new one as corrupt.
@@ -23,25 +38,30 @@ final class FileIntegrity: Sendable {
     /// The absolute path of the database.
     let path: String
     private let files: [(path: String, inode: ino_t)]
-    private let found = Mutex<DatabaseCorruption?>(nil)
+    private let checked: CheckedDatabase?
+    private let findings: CorruptionFindings
 
     /// Remembers the files of a database. Its writing connection must be open, which keeps the write-ahead log.
-    init(of path: String) {
+    /// - Parameter checked: Nil if its pages have no checksums.
+    init(of path: String, checked: CheckedDatabase? = nil) {
         self.path = path
+        self.checked = checked
+        findings = checked?.findings ?? CorruptionFindings()
         files = [path, path + "-wal"].compactMap { path in
             var status = stat()
             return stat(path, &status) == 0 ? (path, status.st_ino) : nil
         }
     }
 
-    /// The first corruption, or the first that halts commits.
-    var corruption: DatabaseCorruption? { found.withLock { $0 } }
+    var corruption: DatabaseCorruption? { findings.first }
+    var hasChecksums: Bool { checked != nil }
 
-    func record(_ corruption: DatabaseCorruption) {
-        found.withLock { found in
-            guard found == nil || (corruption.haltsCommits && found?.haltsCommits == false) else { return }
-            found = corruption
-        }
+    func record(_ corruption: DatabaseCorruption) { findings.record(corruption) }
+
+    /// Returns the URI with which a connection opens the database, and verifies its pages.
+    /// - Parameter other: The name of the VFS that does everything else; nil for the default one.
+    func uri(basedOn other: String? = nil) -> String {
+        ScratchFiles.uri(of: path, basedOn: other) + (checked?.parameter ?? "")
     }
 
     /// Runs `body`. If it meets a corrupt page, records that, and throws `StorageError` code `corrupt`.

@@ -86,7 +86,7 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
     private func open(_ file: FileIntegrity) throws -> Connection {
         try file.checkFiles()
         return try withStorageErrors(at: file.path) {
-            let connection = try connect(ScratchFiles.uri(of: file.path), true)
+            let connection = try connect(file.uri(), true)
             sqlite3_busy_timeout(connection.handle, 1000)
             do {
                 try RawConnection(borrowing: connection.handle).setPragmas()

@@ -1,14 +1,15 @@
 #if SQLite
 import GRDBSQLite
 public import RaftCore
+import RaftFiles
 import Synchronization
 
 /// An SQLite database that keeps the contract of `StoredStateMachine`. A state machine passes its calls on to it.
 ///
 /// Use it to replicate SQLite through another library, as `GRDBMachine` does for GRDB.
 ///
-/// `@unchecked Sendable`: any thread may use ``read(_:)`` and ``corruption``, which have locks. All other calls come
-/// one at a time, as that contract says.
+/// `@unchecked Sendable`: any thread may use ``read(_:)``, ``corruption`` and ``health``, which have locks. All other
+/// calls come one at a time, as that contract says.
 public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
     /// A closure that opens a connection, and registers the functions that the state machine needs.
     ///
@@ -39,14 +40,19 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     var onLogLimit: () -> Void = {}
     let readers: ReadConnections<Connection>
     let queryQuota = QueryQuota()
+    let progress = ProgressCounter()
     private var isTemporary = false
     private var files: DatabaseFiles?
     private var writing: Writing?
     /// The file of `writing`, for other threads.
     private let currentFile = Mutex<FileIntegrity?>(nil)
-    /// The reason why an installed database could not be opened; nil if it could.
-    private var installFailure: (any Error)?
-    private var isWaitingForSpace: Bool { (installFailure as? StorageError)?.code == .full }
+    /// The checks of the files that were last opened; nil if their pages have no checksums.
+    private var checked: CheckedDatabase?
+    /// The reason why the last database without checksums was not converted.
+    private let conversionFailure = Mutex<String?>(nil)
+    /// The reason why there is no `writing`, although the database is open: a corrupt or an installed file.
+    private var openFailure: (any Error)?
+    private var isWaitingForSpace: Bool { (openFailure as? StorageError)?.code == .full }
 
     /// Creates the database object, without touching any file.
     /// - Parameters:
@@ -71,6 +77,10 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     // MARK: Opening and closing
 
     /// Opens or creates the database, and returns the framework's records.
+    ///
+    /// A database of release 0.1.0 gets page checksums, for which it is copied. If that fails, it is used without them,
+    /// and ``health`` says so. If the database is too corrupt to be opened, there are no records, ``corruption`` is set,
+    /// and only an install helps (rule C18).
     public func open() throws -> [StateRecord] {
         guard sqlite3_libversion_number() >= 3_037_000, sqlite3_threadsafe() != 0 else {
             let version = String(cString: sqlite3_libversion())
@@ -87,12 +97,45 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         self.files = files
         do {
             if isTemporary { try files.removeDatabase() }
-            try openFiles(files)
-            return try use { try $0.writer.records() }
+            let records = try openOrAwaitSnapshot(files)
+            guard writing != nil, checked == nil else { return records }
+            if acceptConversion(of: files.path, files) { try switchFiles(files) } else { files.removeBarrier() }
+            return records
         } catch {
             close()
             throw error
         }
+    }
+
+    private func openOrAwaitSnapshot(_ files: DatabaseFiles) throws -> [StateRecord] {
+        do {
+            try openFiles(files)
+            return try writing?.writer.records() ?? []
+        } catch {
+            guard let finding = corruption(behind: error, in: files) else { throw storageError(ofOpening: error) }
+            readers.close()
+            writing.take()?.close()
+            let file = FileIntegrity(of: files.path)
+            file.record(DatabaseCorruption(description: finding, haltsCommits: true))
+            currentFile.withLock { $0 = file }
+            openFailure = StorageError(.corrupt, finding)
+            return []
+        }
+    }
+
+    /// Returns the corruption that has kept the database from opening; nil unless a snapshot is sure to be the remedy.
+    private func corruption(behind error: any Error, in files: DatabaseFiles) -> String? {
+        if let found = checked?.findings.first { return found.description }
+        guard let failure = error as? SQLiteFailure, failure.isCorruption else { return nil }
+        // With a barrier but no checksum, the first page is lost. Without both, the file may not be ours.
+        let isCertain = checked == nil ? DatabaseFiles.hasBarrier(at: files.path) : !failure.isOfSchema
+        return isCertain ? "\(files.path): \(failure)" : nil
+    }
+
+    private func storageError(ofOpening error: any Error) -> any Error {
+        guard let failure = error as? SQLiteFailure else { return error }
+        guard failure.lacksFile else { return failure.storageError(at: path) }
+        return StorageError(.full, "\(path): SQLite cannot create its files; check space and permissions")
     }
 
     /// Throws if the path is too long for SQLite, which would only say that it cannot open the file.
@@ -101,7 +144,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// a recovery, the temporary database may get one of its own, to try migrations.
     private func checkLength(of path: String) throws {
         guard let system = sqlite3_vfs_find(nil) else { return }
-        let longestSuffix = (isTemporary ? "" : "-temporary-temporary") + "-part-journal"
+        let longestSuffix = (isTemporary ? "" : "-temporary-temporary") + "-recv-journal"
         let limit = Int(system.pointee.mxPathname) - longestSuffix.utf8.count
         guard path.utf8.count > limit else { return }
         throw StorageError(
@@ -113,25 +156,35 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// Completes an install if there is one, and opens the writing connection.
     private func openFiles(_ files: DatabaseFiles) throws {
         try readers.replaceFiles {
+            checked = nil
             try files.prepare()
-            do {
-                return try startWriting(files)
-            } catch let failure as SQLiteFailure {
-                guard failure.lacksFile else { throw failure.storageError(at: path) }
-                throw StorageError(.full, "\(path): SQLite cannot create its files; check space and permissions")
+            if try files.isEmpty() {
+                try createDatabase(at: files.copyPath)
+                try files.accept(files.copyPath, hasChecksums: true)
+                try files.prepare()
             }
+            checked = try CheckedDatabase(at: files.path, isOwn: true, progress: progress.advance)
+            if let checked {
+                if let found = checked.findings.first { throw found }
+                // Somebody may have copied the database alone.
+                try files.createBarrier()
+            }
+            let file = try startWriting(files)
+            openFailure = nil
+            return file
         }
     }
 
     private func startWriting(_ files: DatabaseFiles) throws -> FileIntegrity {
-        let connection = try connect(ScratchFiles.uri(of: files.path, basedOn: CommandInputs.fileSystem), false)
+        let uri = FileIntegrity(of: files.path, checked: checked).uri(basedOn: CommandInputs.fileSystem)
+        let connection = try connect(uri + "&\(CheckedDatabase.writerParameter)=1", false)
         let writer = BatchWriter(
             connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys)
         do {
             try writer.setUp()
             try files.syncFolder()
-            let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
-            let file = FileIntegrity(of: files.path)
+            let file = FileIntegrity(of: files.path, checked: checked)
+            let checkpointer = try Checkpointer(of: file, limitInBytes: logLimit)
             writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer, file: file)
             currentFile.withLock { $0 = file }
             return file
@@ -163,7 +216,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
 
     private func use<Value>(_ body: (Writing) throws -> Value) throws -> Value {
         if isWaitingForSpace, let files { try finishInstall(files) }
-        guard let writing else { throw installFailure ?? StorageError.closed }
+        guard let writing else { throw openFailure ?? StorageError.closed }
         return try withStorageErrors(at: path) { try body(writing) }
     }
 
@@ -229,7 +282,12 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
             })
         writing.views.retainedBytes.store(writing.checkpointer.bytesRetainedByViews, ordering: .relaxed)
         try writing.writer.begin()
+        // Without checksums, nothing watches the log.
+        guard hasRejectedFrame || (checked == nil && SpilledFrames.isSQLiteAffected) else { return }
+        try SpilledFrames.postponeAllChecksums(on: RawConnection(borrowing: writing.connection.handle))
     }
+
+    private var hasRejectedFrame: Bool { checked?.hasRejectedFrame.load(ordering: .relaxed) == true }
 
     /// Lends out the writing connection for reading. It sees the open transaction, if there is one.
     /// - Throws: `StorageError` for each ``SQLiteFailure``.
@@ -244,9 +302,19 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     func commit(_ changes: [StateRecord], commandCount: Int64?) throws {
         try use { writing in
             if let corruption = writing.file.corruption, corruption.haltsCommits { throw corruption }
-            try beginIfNeeded(writing)
-            try writing.checkpointer.check()
-            try writing.writer.commit(changes, commandCount: commandCount)
+            do {
+                try writing.file.recordingCorruption {
+                    try beginIfNeeded(writing)
+                    try writing.checkpointer.check()
+                    try writing.writer.commit(changes, commandCount: commandCount)
+                }
+            } catch let error as StorageError where error.code == .corrupt {
+                // This error would stop the node. A state machine that halts gets a snapshot instead (rule C18).
+                throw DatabaseCorruption(description: error.message, haltsCommits: true)
+            } catch let failure as SQLiteFailure where failure.code == SQLITE_BUSY && hasRejectedFrame {
+                throw StorageError(.locked, "\(path): this batch is repeated, to avoid a bug of SQLite before 3.50.2")
+            }
+            checked?.hasRejectedFrame.store(false, ordering: .relaxed)
         }
     }
 
@@ -260,9 +328,18 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
 
     /// Makes all commits durable.
     public func sync() throws {
+        // A database that was too corrupt to be opened has no commits.
+        guard writing != nil || corruption == nil else { return }
         try use { writing in
-            try writing.checkpointer.check()
-            try writing.writer.sync()
+            do {
+                try writing.file.recordingCorruption {
+                    try writing.checkpointer.check()
+                    try writing.writer.sync()
+                }
+            } catch let error as StorageError where error.code == .corrupt {
+                // The node keeps its log, and runs until a snapshot replaces the database (rule C18).
+                throw StorageError(.locked, error.message)
+            }
         }
     }
 
@@ -299,6 +376,19 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// The corruption that was found in the current file (rule C18). Any thread may read it.
     public var corruption: String? { currentFile.withLock { $0 }?.corruption?.description }
 
+    /// The corruption, the lack of checksums, and the progress of long calls. Any thread may read it.
+    public var health: StateHealth {
+        var health = StateHealth(corruption: corruption, progress: progress.value)
+        guard let file = currentFile.withLock({ $0 }), !file.hasChecksums,
+            let reason = conversionFailure.withLock({ $0 })
+        else { return health }
+        health.problems.append(
+            RaftProblem(
+                "the database has no page checksums, so this node would serve a corrupt value: \(reason)",
+                advice: "remove the cause, and restart the node"))
+        return health
+    }
+
     /// Returns a view of the last commit. The write-ahead log grows until it is released.
     public func snapshot() throws -> any SnapshotView {
         try use { writing in
@@ -313,11 +403,34 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// retry. After any other error at that point all calls throw, and the next start finds the new state.
     public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
         guard let files else { throw StorageError.closed }
-        try files.remove("-part")
-        try SQLiteSnapshot.writeFile(from: source, at: files.partPath) {
-            try RecordTable.replace(with: records, in: $0)
+        try files.removeUnfinished()
+        defer { try? files.removeUnfinished() }
+        let received = files.receivedPath
+        try SQLiteSnapshot.writeFile(from: source, at: received) { try RecordTable.replace(with: records, in: $0) }
+        if try PageChecksums.fit(in: File(opening: received)) {
+            try PageChecksums.add(to: File(opening: received, isWritable: true), progress: progress.advance)
+            try files.accept(received, hasChecksums: true)
+        } else if !acceptConversion(of: received, files) {
+            try files.accept(received, hasChecksums: false)
         }
-        try files.acceptPart()
+        try switchFiles(files)
+    }
+
+    /// Makes a copy with checksums of a database the state, and returns whether it has. A failure changes nothing.
+    private func acceptConversion(of source: String, _ files: DatabaseFiles) -> Bool {
+        do {
+            try convert(source, into: files.copyPath)
+            try files.accept(files.copyPath, hasChecksums: true)
+            return true
+        } catch {
+            try? files.remove("-copy", "-copy-journal")
+            conversionFailure.withLock { $0 = (error as? StorageError)?.message ?? "\(error)" }
+            return false
+        }
+    }
+
+    /// Opens the database that was accepted, in place of the old one.
+    private func switchFiles(_ files: DatabaseFiles) throws {
         // It is closed last: SQLite then sees that its file is gone, and makes no checkpoint.
         let old = writing.take()
         currentFile.withLock { $0 = nil }
@@ -327,13 +440,12 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     }
 
     private func finishInstall(_ files: DatabaseFiles) throws {
-        do {
-            try openFiles(files)
-            installFailure = nil
-        } catch {
-            installFailure = error
-            throw error
+        do { try openFiles(files) } catch {
+            let failure = storageError(ofOpening: error)
+            openFailure = failure
+            throw failure
         }
+        if checked == nil { files.removeBarrier() }
     }
 
     /// The sizes of the files, and the version of SQLite.

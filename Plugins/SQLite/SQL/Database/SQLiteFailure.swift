@@ -47,6 +47,9 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
     /// Whether the error shows that the file is corrupt.
     public var isCorruption: Bool { [SQLITE_CORRUPT, SQLITE_NOTADB].contains(code & 0xff) && !isFromVirtualTable }
 
+    /// Whether SQLite cannot parse the schema. A newer version may have written it.
+    var isOfSchema: Bool { code & 0xff == SQLITE_CORRUPT && description.hasPrefix("malformed database schema") }
+
     /// Whether the error comes from this node's disk or memory.
     var isLocal: Bool {
         [SQLITE_FULL, SQLITE_IOERR, SQLITE_CANTOPEN, SQLITE_NOMEM, SQLITE_CORRUPT, SQLITE_BUSY].contains(
@@ -68,7 +71,7 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
             case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; stop other programs that use it")
             case SQLITE_CORRUPT where isOfCommand:
                 (.corrupt, "; keep it until raftctl status shows whether other members fail too")
-            case SQLITE_CORRUPT where description.hasPrefix("malformed database schema"):
+            case SQLITE_CORRUPT where isOfSchema:
                 (.corrupt, Self.adviceOnSchema)
             case SQLITE_CORRUPT, SQLITE_NOTADB:
                 (.corrupt, "; move it away, and the node gets a snapshot from the leader")

@@ -19,11 +19,12 @@ import Darwin
 /// | for each page | its number, counted from 1, and its bytes |
 ///
 /// The pages have numbers because SQLite's backup interface gives out the first page last. Either all
-/// pages are there, or all except the free ones.
+/// pages are there, or all except the free ones. The bytes for their checksums are zero, so that release 0.1.0 can
+/// install a snapshot.
 public enum SQLiteSnapshot {
     private static let magic = Array("RSQL".utf8)
     /// The number of bytes that are written between two syncs. One large sync would delay those of the log.
-    private static let bytesPerSync = 8 << 20
+    static let bytesPerSync = 8 << 20
 
     /// Writes a snapshot as an ordinary database file, which `sqlite3` can open.
     ///
@@ -49,7 +50,7 @@ public enum SQLiteSnapshot {
             + "\(files.count == 1 ? "it" : "them"), or choose another name"
     }
 
-    /// Creates a synced database file from a snapshot, with the changes of `edit`.
+    /// Creates a synced database file without checksums from a snapshot, with the changes of `edit`.
     static func writeFile(
         from source: SnapshotSource, at path: String, clearsUnusedBytes: Bool = false,
         edit: (RawConnection) throws -> Void

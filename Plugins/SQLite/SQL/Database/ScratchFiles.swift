@@ -43,7 +43,8 @@ enum ScratchFiles {
                         granted?.pointee = flags
                         return SQLITE_OK
                     }
-                    let code = open(system, name ?? ScratchFiles.name(file, in: system.pointee), file, flags, granted)
+                    var code = open(system, name ?? ScratchFiles.name(file, in: system.pointee), file, flags, granted)
+                    if code == SQLITE_OK { code = CheckedFile.attach(to: file, named: name, flags: flags) }
                     if code == SQLITE_OK, name == nil, flags & SQLITE_OPEN_SUBJOURNAL == 0,
                         let query = QueryFiles.current
                     {

@@ -2,11 +2,11 @@
 import GRDBSQLite
 import RaftCore
 
-/// The numbers of the pages in a snapshot. The others are free, and the receiver rebuilds the free list.
+/// A set of page numbers, such as those in a snapshot. The others are free, and the receiver rebuilds the free list.
 struct UsedPages {
     private var words: [UInt64] = []
     private(set) var count = 0
-    /// The highest number.
+    /// The highest number that was inserted.
     private(set) var last = 0
 
     init() {}
@@ -48,6 +48,12 @@ struct UsedPages {
         count += 1
         last = max(last, page)
         return true
+    }
+
+    mutating func remove(_ page: Int) {
+        guard contains(page) else { return }
+        words[page / 64] &= ~(1 << (page % 64))
+        count -= 1
     }
 
     /// Makes SQLite's list of free pages from the missing ones. The file ends with the last used page.

@@ -81,7 +81,7 @@ final class Draft: @unchecked Sendable {
 
         init(_ file: FileIntegrity, limits: SQLConnection.Limits) throws {
             try file.checkFiles()
-            let uri = ScratchFiles.uri(of: file.path, basedOn: CommandInputs.fileSystem)
+            let uri = file.uri(basedOn: CommandInputs.fileSystem)
             connection = try SQLConnection(uri, isReadOnly: false, limits: limits, isDraft: true)
             writer = BatchWriter(connection.handle, at: file.path, mayDeferForeignKeys: false)
             try writer.setUp()
@@ -432,10 +432,7 @@ final class Draft: @unchecked Sendable {
     ///
     /// The write-ahead log first shares the disk with temporary files, and then with the growth of the database.
     private func neededBytes(_ open: Open, atMost availableBytes: Int) throws -> Int {
-        let code = sqlite3_db_cacheflush(open.connection.handle)
-        guard code == SQLITE_OK else {
-            throw SQLiteFailure(code: code, message: String(cString: sqlite3_errstr(code)), of: open.connection.handle)
-        }
+        try open.connection.raw.flushCache()
         try open.connection.growth?.measure(on: open.connection.raw)
         let growth = open.connection.growth?.bytes ?? 0
         let bytes = max(open.meter.peak, open.meter.logBytes(of: open.connection.raw) + growth)

@@ -6,7 +6,6 @@ import RaftPlatform
 /// ```swift
 /// var options = StoredStateMachineConformanceOptions()
 /// options.recorder = .systemCalls
-/// options.hasChecksums = false  // SQLite has none
 /// let suite = StoredStateMachineConformance(
 ///     options: options, make: { directory in GRDBMachine(Jobs(), at: directory + "/jobs.db") },
 ///     command: { random in .enqueue("job \(random.index(below: 9))") },
@@ -152,8 +151,7 @@ public struct StoredStateMachineConformanceOptions: Sendable {
     public var scratchFiles = ["*-shm"]
     /// Whether the state machine detects corruption anywhere in its files. If not, that property is skipped.
     ///
-    /// Set it to false for SQLite, whose pages have no checksums. A node then serves a corrupt value until a scrub
-    /// compares the members (rule C19).
+    /// Without checksums, a node serves a corrupt value until a scrub compares the members (rule C19).
     public var hasChecksums = true
     /// The number of times that a bit in the files is flipped.
     public var corruptions = 100
