@@ -172,8 +172,8 @@ final class LogDatabase: @unchecked Sendable {
 
     /// Copies the write-ahead log to the database file.
     ///
-    /// If a frame is corrupt later, SQLite puts the earlier ones over that newer file. Only the number of the last commit
-    /// shows that, so it must survive a power failure from now on (rule D11).
+    /// If a frame is corrupt later, SQLite puts the earlier ones over that newer file. Only the number of the last
+    /// commit shows that, so it must survive a power failure from now on (rule D11).
     func checkpoint() throws {
         files.recordLastCommit(highestCommit, syncs: true)
         try connection.checkpoint()

@@ -9,7 +9,7 @@ import Glibc
 import Darwin
 #endif
 
-/// What all connections to one database with ``PageChecksums`` share. Any thread may use it.
+/// The state that all connections to one database with ``PageChecksums`` share. Any thread may use it.
 ///
 /// A connection finds it through a parameter of its URI, and then reads and writes through ``CheckedFile``. An install
 /// creates a new object, and connections that are open keep the old one, with the old files.

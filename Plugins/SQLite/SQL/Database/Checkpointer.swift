@@ -154,8 +154,8 @@ final class Checkpointer: @unchecked Sendable {
     /// Runs a passive checkpoint, and returns the number of pages in the log, and how many of them are copied.
     ///
     /// Before 3.51.3, SQLite does not notice if a writer starts the log again just after a checkpoint has read its
-    /// length. It then marks the new pages as copied, and so loses them: the "WAL-reset bug". A read transaction prevents
-    /// that. If it uses the log, the log cannot start again. If it does not, no checkpoint can copy or mark a page.
+    /// length. It then marks the new pages as copied, and so loses them: the "WAL-reset bug". A read transaction
+    /// prevents that. If it uses the log, the log cannot start again. If not, no checkpoint can copy or mark a page.
     private func checkpointBesideWrites() throws -> (logged: Int32, copied: Int32) {
         defer { if reader.isInTransaction { _ = try? reader.run("ROLLBACK") } }
         try reader.run("BEGIN")

@@ -79,8 +79,8 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// Opens or creates the database, and returns the framework's records.
     ///
     /// A database of release 0.1.0 gets page checksums, for which it is copied. If that fails, it is used without them,
-    /// and ``health`` says so. If the database is too corrupt to be opened, there are no records, ``corruption`` is set,
-    /// and only an install helps (rule C18).
+    /// and ``health`` says so. If the database is too corrupt to be opened, there are no records, ``corruption`` is
+    /// set, and only an install helps (rule C18).
     public func open() throws -> [StateRecord] {
         guard sqlite3_libversion_number() >= 3_037_000, sqlite3_threadsafe() != 0 else {
             let version = String(cString: sqlite3_libversion())
@@ -282,8 +282,8 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
             })
         writing.views.retainedBytes.store(writing.checkpointer.bytesRetainedByViews, ordering: .relaxed)
         try writing.writer.begin()
-        // Without checksums, nothing watches the log.
-        guard hasRejectedFrame || (checked == nil && SpilledFrames.isSQLiteAffected) else { return }
+        // Without checksums nothing watches the log, and a recovery does not repeat a batch.
+        guard hasRejectedFrame || (SpilledFrames.isSQLiteAffected && (checked == nil || isTemporary)) else { return }
         try SpilledFrames.postponeAllChecksums(on: RawConnection(borrowing: writing.connection.handle))
     }
 

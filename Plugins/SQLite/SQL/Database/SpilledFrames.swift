@@ -10,8 +10,8 @@ import RaftCore
 /// if a rollback to a savepoint cuts the log off before it, as that of a refused command does. The frames that it then
 /// appends before that place never get their checksums.
 ///
-/// ``postponeAllChecksums(on:)`` prevents that, but doubles the writes of a small batch. So the writer's log watches for
-/// such a frame, and rejects it. The commit then fails, and only the node's retry of the batch takes the precaution.
+/// ``postponeAllChecksums(on:)`` prevents that, but doubles the writes of a small batch. So the writer's log watches
+/// for such a frame, and rejects it. The commit then fails, and only the node's retry of the batch is careful.
 struct SpilledFrames {
     static let isSQLiteAffected = sqlite3_libversion_number() < 3_050_002
     /// The key of a record that is never committed. It is below those of the framework.
