@@ -249,7 +249,8 @@ def keep(name, folder):
             node.processes[1].send_signal(signal.SIGCONT)
             for older in map(pathlib.Path, node.older_files):
                 for newer in (copy / "1").glob(f"{older.name}*"):
-                    newer.unlink()
+                    if newer.is_file():
+                        newer.unlink()
                 shutil.copy(older, copy / "1")
             end = node.last_index()
             wait_until("the archive has all entries", lambda: end <= json.loads(
