@@ -81,6 +81,9 @@ package enum Mutation: String, CaseIterable, Sendable {
     case nameRunByCounter, rejectSentToEarlierLeader, appendRejectedDuplicate, appendForwardedOfOtherTerm
     case writeEngineFromOutside
     case keepForwardingWindows
+    // The path of a write.
+    case reportAtCommitStart, reportWritesBehindCommit, dropDeferredProposal, forwardPastRejected
+    case rejectCancelledCommand, forwardRemoteCommand
     // Claims about health.
     case storeWithoutProof, serveWithoutProof, reachWithoutProof, reachDistantVoter, leadWithoutServing,
         leadWithoutStoringQuorum
