@@ -1,8 +1,6 @@
 """The connection and the cursor of turso-serverless, on our session."""
-import sqlite3
-
 import turso_serverless
-from turso_serverless import ProgrammingError
+from turso_serverless import NotSupportedError, ProgrammingError
 from turso_serverless.dbapi import _first_keyword, _is_dml
 
 from .errors import OutcomeUnknown
@@ -30,13 +28,13 @@ def connect(database, *, auth_token=None, ca_file=None, cert_file=None, key_file
         begins only at INSERT, UPDATE, DELETE or REPLACE, as in the module sqlite3.
     foreign_keys: The first value of `PRAGMA foreign_keys`.
     isolation_level: As in the module sqlite3. None is autocommit, also with a `transaction_mode`.
-    detect_types: As in the module sqlite3, but only `PARSE_DECLTYPES` has an effect.
+    detect_types: As in the module sqlite3, with the converters that are registered there.
     check_same_thread: Ignored. Any thread may use a connection.
     """
     transport = Transport(database, auth_token=auth_token, ca_file=ca_file, cert_file=cert_file, key_file=key_file,
                           connect_timeout=connect_timeout)
     session = Session(transport, foreign_keys=foreign_keys, timeout=timeout, request_timeout=request_timeout,
-                      converters=sqlite3.converters if detect_types & sqlite3.PARSE_DECLTYPES else {})
+                      detect_types=detect_types)
     connection = Connection(session, isolation_level=isolation_level, transaction_mode=transaction_mode)
     session.open()
     return connection
@@ -63,6 +61,16 @@ class Connection(turso_serverless.Connection):
         if level is None and self.in_transaction:
             self.commit()
         self._isolation_level = _check_mode("isolation_level", level)
+
+    @property
+    def text_factory(self):
+        return str
+
+    @text_factory.setter
+    def text_factory(self, factory):
+        # The base class accepts any factory and ignores it.
+        if factory is not str:
+            raise NotSupportedError("text_factory can only be str: to read a text as bytes, select CAST(… AS BLOB)")
 
     @property
     def needs_rollback(self):

@@ -6,6 +6,7 @@ import re
 import sqlite3
 import threading
 import time
+from collections.abc import Callable
 
 from turso_serverless import DataError, Error, ProgrammingError
 from turso_serverless.dbapi import _first_keyword
@@ -22,11 +23,11 @@ class Session:
     fails until the rollback, so that the rest of the transaction cannot commit alone.
     """
 
-    def __init__(self, transport, *, foreign_keys, timeout, request_timeout, converters):
+    def __init__(self, transport, *, foreign_keys, timeout, request_timeout, detect_types):
         self._transport = transport
         self._timeout = timeout
         self._request_timeout = request_timeout
-        self._converters = converters
+        self._detect_types = detect_types
         self._lock = threading.RLock()
         # None while there is no stream. The next statement then opens one, and restores `_foreign_keys`.
         self._baton = None
@@ -214,12 +215,12 @@ class Session:
             rows = [tuple(map(decode_value, row)) for row in result["rows"]]
         except ProtocolError as error:
             raise make_error("OUTCOME_UNKNOWN", f"the statement has run, but its rows are lost: {error}") from None
-        types = [re.match(r"[^ (]*", column.get("decltype") or "")[0].upper() for column in result["cols"]]
-        converters = [self._converters.get(type) for type in types]
+        columns = [_parse_column(column, self._detect_types) for column in result["cols"]]
+        converters = [converter for _, converter in columns]
         if any(converters):
             rows = [tuple(map(_convert, row, converters)) for row in rows]
         row_id = result.get("last_insert_rowid")
-        return StmtResult(columns=[column["name"] for column in result["cols"]], rows=rows,
+        return StmtResult(columns=[name for name, _ in columns], rows=rows,
                           affected_rows=result["affected_row_count"], last_insert_rowid=row_id and int(row_id))
 
 
@@ -271,7 +272,25 @@ def _adapt(value):
     return bytes(value) if isinstance(value, memoryview) else value
 
 
+def _parse_column(column: dict, detect_types: int) -> tuple[str, Callable | None]:
+    """Returns the name of a column and its converter, as the module sqlite3 finds them."""
+    name = column["name"]
+    types = []
+    if detect_types & sqlite3.PARSE_COLNAMES:
+        types += re.findall(r"\[([^][]*)]", name)[:1]
+        name = re.split(r" ?\[", name)[0]
+    if detect_types & sqlite3.PARSE_DECLTYPES:
+        types += re.split(r"[ (]", column.get("decltype") or "")[:1]
+    return name, next(filter(None, (sqlite3.converters.get(type.upper()) for type in types)), None)
+
+
 def _convert(value, converter):
-    if value is None or converter is None:
+    if converter is None:
         return value
+    if value in (None, "", b""):
+        return None  # The module sqlite3 cannot tell an empty value from NULL there.
+    if isinstance(value, float):
+        # A converter gets SQLite's text of the number, which has other digits than Python's.
+        with contextlib.closing(sqlite3.connect(":memory:")) as local:
+            (value,), = local.execute("SELECT CAST(? AS BLOB)", [value])
     return converter(value if isinstance(value, bytes) else str(value).encode())

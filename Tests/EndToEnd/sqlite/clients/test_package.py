@@ -68,6 +68,26 @@ def test_statements_give_the_results_and_errors_of_sqlite3():
         assert run(remote, *step) == run(local, *step), step
 
 
+@pytest.mark.parametrize("detect_types", [0, sqlite3.PARSE_DECLTYPES, sqlite3.PARSE_COLNAMES, sqlite3.PARSE_DECLTYPES | sqlite3.PARSE_COLNAMES])
+def test_values_and_converters_are_those_of_sqlite3(detect_types):
+    sqlite3.register_converter("raw", lambda data: ("raw", data))
+
+    def read(connection):
+        connection.executescript("CREATE TABLE child (a raw(1)); INSERT INTO child VALUES (9e999), (-9e999), (0.1 + 0.2), (1e20), (''), ('x'), (1)")
+        cursor = connection.execute('SELECT a, +a AS "b [raw]", a AS "c[unknown]", +a FROM child ORDER BY rowid')
+        return [column[0] for column in cursor.description], cursor.fetchall()
+
+    assert read(driver.connect(URLS[0], detect_types=detect_types)) == read(sqlite3.connect(":memory:", detect_types=detect_types))
+
+
+def test_a_text_is_never_read_as_another():
+    connection = driver.connect(URLS[0])
+    with pytest.raises(driver.OperationalError, match="not valid UTF-8"):
+        connection.execute("SELECT CAST(x'ff' AS TEXT)")
+    with pytest.raises(driver.NotSupportedError, match="AS BLOB"):
+        connection.text_factory = bytes
+
+
 def test_a_transaction_continues_after_a_violated_constraint(stored):
     with driver.connect(URLS[0]) as connection:
         connection.execute(INSERT, [1])
