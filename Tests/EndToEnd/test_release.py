@@ -136,7 +136,7 @@ def test_sqlite_migration(run, debug):
     run(FOLDER / "sqlite/check-migration.py", debug)
 
 
-@each(table("sqlite/check-versions.py"), download="upgrade release")
+@each(table("sqlite/check-versions.py"), download="upgrade release builds")
 def test_sqlite_versions(run, debug, part):
     run(FOLDER / "sqlite/check-versions.py", part, BINARIES=debug)
 

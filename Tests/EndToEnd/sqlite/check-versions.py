@@ -1,16 +1,17 @@
 #!/usr/bin/env python3
 """Checks on real processes what depends on the version of SQLite.
 
-usage: check-versions.py [upgrade] [release] [bugs]
+usage: check-versions.py [upgrade] [release] [builds] [bugs]
 
 upgrade  a rolling upgrade of SQLite under load, with a member that misses it and one that joins later
 release  each node gets another executable and another SQLite in one restart, as with installed programs; the first is also rolled back
+builds   a member whose SQLite fuses multiplications and additions halts; skipped if the processor cannot do that
 bugs     a crash and a wrong index of SQLite 3.40, and the steps that raftctl status prints; skipped with a mended SQLite
 
 BINARIES is the directory of a raftd and a raftctl that load the system's SQLite; by default .build-test/debug.
 NEW_SQLITE is a libsqlite3.so.0 of another version. By default micromamba gets one from conda-forge.
 """
-import itertools, json, os, re, shutil, signal, subprocess, sys, threading
+import itertools, json, os, pathlib, platform, re, shutil, signal, subprocess, sys, threading
 
 sys.dont_write_bytecode = True
 from cluster import BINARIES, ROOT, SQLCluster, wait
@@ -264,7 +265,46 @@ def bugs():
         print("ok: it can be dropped")
 
 
-PARTS = {"upgrade": upgrade, "release": release, "bugs": bugs}
+def build_sqlite(folder: pathlib.Path, flags: str) -> str:
+    """Returns the path of the pinned SQLite as a shared library, compiled with further flags and without optimisation."""
+    folder.mkdir(parents=True, exist_ok=True)
+    compiler, library = folder / "cc", folder / "libsqlite3.so.0"
+    compiler.write_text(f'#!/bin/sh\nexec clang "$@" -O0 {flags}\n')
+    compiler.chmod(0o755)
+    subprocess.run([ROOT / "scripts/sqlite/build-library.sh", folder], env={**os.environ, "CC": str(compiler)}, check=True)
+    subprocess.run(["clang", "-shared", "-o", library, "-Wl,--whole-archive", folder / "libsqlite3.a", "-Wl,--no-whole-archive", "-lm"],
+                   check=True)
+    return str(library)
+
+
+def builds() -> None:
+    is_x86 = platform.machine() == "x86_64"
+    if is_x86 and "fma" not in pathlib.Path("/proc/cpuinfo").read_text().split():
+        return print("skipped: this processor has no fused multiply-add")
+    plain = build_sqlite(ROOT / ".build/sqlite-plain", "")
+    fused = build_sqlite(ROOT / ".build/sqlite-fused", "-ffp-contract=on" + " -mfma" * is_x86)
+
+    class PlainCluster(SQLCluster):
+        def start(self, node, library=plain):
+            super().start(node, library)
+
+    with PlainCluster() as cluster:
+        cluster.must("sql", "CREATE TABLE t (a)")
+        name = cluster.status(3)["library"]
+        cluster.stop(3)
+        cluster.start(3, fused)
+        cluster.must("sql", "INSERT INTO t VALUES (strftime('%f', 1800077221.5224843, 'unixepoch'))")
+        halt = wait("the member with the other build halts", lambda: cluster.status(3).get("halt"))
+        check("it names the cause", f"another build of {name}" in halt["reason"], halt)
+        check("the recorded name is that of the version", cluster.status(1)["libraryInUse"] == name)
+        wait("status names the remedy", lambda: f"the build of {name}" in " ".join(cluster.raftctl("status").stdout.split()))
+        cluster.stop(3)
+        cluster.start(3)
+        wait("it continues with the cluster's build", lambda: cluster.rows("SELECT a FROM t", stale_on=3) == [["01.523"]])
+        cluster.must("verify")
+
+
+PARTS = {"upgrade": upgrade, "release": release, "builds": builds, "bugs": bugs}
 if set(sys.argv[1:]) - set(PARTS):
     sys.exit(__doc__)
 for part in sys.argv[1:] or PARTS:
