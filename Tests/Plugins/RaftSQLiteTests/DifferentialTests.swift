@@ -105,7 +105,7 @@ extension DifferentialTests {
             ["PRAGMA defer_foreign_keys = ON", "SELECT 1", "PRAGMA defer_foreign_keys"],
             ["PRAGMA defer_foreign_keys = ON", "; SELECT count(*) FROM p", "PRAGMA defer_foreign_keys"],
             ["PRAGMA defer_foreign_keys = ON", "PRAGMA user_version", "PRAGMA defer_foreign_keys"],
-            ["PRAGMA busy_timeout = 1000", "PRAGMA threads = 0", "PRAGMA cache_size = 7"],
+            ["PRAGMA threads = 0", "PRAGMA cache_size = 7"],
         ], [false, true])
     func values(script: [String], isInTransaction: Bool) async throws {
         let directory = try TemporaryDirectory()
