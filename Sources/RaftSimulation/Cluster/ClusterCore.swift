@@ -36,6 +36,8 @@ final class ClusterCore: @unchecked Sendable {
     var administration: [AdministrationCall] = []
     /// Starts a process of the simulated state machine. Throws the error with which a real process would end.
     var launch: (SimulatedProcess) throws -> Void = { _ in }
+    /// Checks that the queues of a process hold all its open calls. None of its jobs may be running.
+    var recountCalls: (SimulatedProcess) -> Void = { _ in }
     /// Called for each process that has exited.
     var ended: (SimulatedProcess) -> Void = { _ in }
     /// Returns the answers that a process gets in a round of discovery.
@@ -162,6 +164,8 @@ final class ClusterCore: @unchecked Sendable {
     func crash(_ node: SimulatedNode, mayKeepWrites: Bool = true) {
         guard let process = node.process, !process.isDead else { return }
         properties.recordFault(lasting: 0)
+        // The crash must not excuse a caller that was dropped before it.
+        if !world.isRunningJob { recountCalls(process) }
         if mayKeepWrites { tearWrites(of: process) }
         end(process, "killed")
     }
@@ -211,18 +215,18 @@ final class ClusterCore: @unchecked Sendable {
 
     /// Decides whether the transaction in progress reached the disk: completely, not at all, or as a smaller one.
     private func tearWrites(of process: SimulatedProcess) {
-        guard let serialQueue = process.storageQueue, let storage = process.storage, !serialQueue.waiting.isEmpty,
+        guard let serialQueue = process.storageQueue, let storage = process.storage, !serialQueue.isIdle,
             !serialQueue.isRunningJob,
             process.node.disk.random.chance(600)
         else {
-            if process.storageQueue?.waiting.isEmpty == false { world.coverage.add(.crashLostWrite) }
+            if process.storageQueue?.isIdle == false { world.coverage.add(.crashLostWrite) }
             return
         }
         let survivors = process.node.disk.random.chance(500) ? Int.max : process.node.disk.random.index(below: 4)
         world.coverage.add(survivors == .max ? .crashKeptWrite : .crashTornGroup)
         storage.survivors = survivors
         process.boundariesLeft = nil
-        for job in serialQueue.waiting { job.run() }
+        serialQueue.runFirstJob()
     }
 
     // MARK: Network

@@ -21,10 +21,9 @@ final class SimulatedStorageQueue: SerialQueue, @unchecked Sendable {
     private var world: World { process.cluster.world }
     private var disk: SimulatedDisk { process.node.disk }
 
-    var waiting: [any Job] { isIdle ? [] : [SimulatedJob { self.runFirstJob() }] }
     var isIdle: Bool { jobs.isEmpty }
     /// Whether the writer has taken work that is not durable yet.
-    var isCommitting: Bool { commit != nil }
+    private var isCommitting: Bool { commit != nil }
 
     init(process: SimulatedProcess, driverQueue: SimulatedQueue) {
         self.process = process

@@ -77,6 +77,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
                 random: SeededRandom(seed: plan.seed, of: .client, client), session: Self.session(of: client, plan))
         }
         core.write = { [unowned self] in probe(at: $0, completion: $1) }
+        core.recountCalls = { [unowned self] in recountCalls(of: $0) }
         core.ended = { [unowned self] in processEnded($0) }
     }
 
@@ -434,7 +435,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     // MARK: Judgement
 
     /// Checks that some queue of a process holds each command whose caller still waits (rule W1).
-    func recountCalls(of process: SimulatedProcess) {
+    private func recountCalls(of process: SimulatedProcess) {
         firstOpen = calls[firstOpen...].firstIndex { !$0.hasEnded && !$0.process.isDead } ?? calls.count
         let waiting = calls.indices[firstOpen...].filter {
             calls[$0].process === process && !calls[$0].hasEnded && calls[$0].payload != nil

@@ -152,7 +152,7 @@ public final class Simulation<Work: Workload> {
         core.world.after(second) { [unowned self] in
             for node in core.nodes {
                 core.checkTotals(of: node, isIdle: false)
-                if let process = node.process { clients.recountCalls(of: process) }
+                if let process = node.process { core.recountCalls(process) }
             }
             keepRecounting()
         }
