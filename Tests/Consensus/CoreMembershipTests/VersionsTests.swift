@@ -145,7 +145,8 @@ struct VersionsTests {
         var leader = try Self.leader(membership, met: [2, 3])
         leader.change(TestEngine.added(4), asks: true)
         let nonce = try #require(leader.engine.change?.nonce)
-        let effects = leader.receive(.formationAnswer(FormationAnswer(nonce: nonce, cluster: nil)), from: 4)
+        let answer = FormationAnswer(nonce: nonce, cluster: nil, versions: Versions(machine: 1))
+        let effects = leader.receive(.formationAnswer(answer), from: 4)
         #expect(
             effects.outcomes.first?.failure
                 == "the cluster uses version 2 of the state machine, and node 4 knows only version 1: upgrade it first")
