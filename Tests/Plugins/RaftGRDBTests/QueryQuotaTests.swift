@@ -24,10 +24,10 @@ extension QueryQuota {
 
 @Suite("The temporary disk space of SQL queries")
 struct QueryQuotaTests {
-    /// Rows of 10 MB in all.
+    /// Rows of 20 MB in all, which exceed a draft's cache too.
     private static let rows = """
         WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000),
-        r AS (SELECT i, printf('%010000d', i) AS text FROM n)
+        r AS (SELECT i, printf('%020000d', i) AS text FROM n)
         """
     private static let sort = "\(rows) SELECT length(text || i) FROM (SELECT * FROM r GROUP BY text)"
     private static let distinct = "\(rows) SELECT count(DISTINCT text) FROM r"
@@ -48,13 +48,13 @@ struct QueryQuotaTests {
         if begin != "BEGIN" { try await connection.execute("INSERT INTO t VALUES (1)") }
         let quota = machine.database.queryQuota
 
-        quota.setSurplus(mebibytes: 12)
+        quota.setSurplus(mebibytes: 24)
         let error = await #expect(throws: SQLError.self) { try await connection.execute(SQLStatement(sql)) }
         #expect(error?.code == .limit)
         #expect(error?.message.contains("temporary disk space") == true, "\(error?.message ?? "")")
         #expect(quota.used == 0)
 
-        quota.setSurplus(mebibytes: 64)
+        quota.setSurplus(mebibytes: 128)
         #expect(try await !connection.execute(SQLStatement(sql)).rows.isEmpty)
         #expect(quota.used == 0)
         if begin == "BEGIN" { try await connection.execute("INSERT INTO t VALUES (1)") }
@@ -79,7 +79,7 @@ struct QueryQuotaTests {
         let machine = GRDBMachine(Scripts(), at: directory.path + "/state")
         _ = try machine.open()
         defer { machine.close() }
-        try machine.withReader { _ in try #require(QueryFiles.current).quota.setSurplus(mebibytes: 28) }
+        try machine.withReader { _ in try #require(QueryFiles.current).quota.setSurplus(mebibytes: 56) }
         func sort() throws -> Int { try machine.withReader { try Int.fetchAll($0, sql: Self.sort).count } }
         try machine.withReader { db in
             let cursor = try Int.fetchCursor(db, sql: Self.sort)

@@ -301,9 +301,7 @@ struct SQLiteMachineTests {
 
     @Test(
         "The limit of a query counts the memory of its rows, however small their values are",
-        arguments: [
-            "NULL", "1, 2.5, ''", "x'00'", "hex(zeroblob(8))", "CAST(x'ffffffffffffffffffffffffffffff' AS TEXT)",
-        ])
+        arguments: ["NULL", "1, 2.5, ''", "x'00'", "hex(zeroblob(8))", "'ääääääää'"])
     func memoryOfRows(values: String) throws {
         let bench = try Bench { $0.limits.queryBytes = 20_000 }
         func rows(_ count: Int) throws -> [[SQLValue]] {
