@@ -38,7 +38,8 @@ final class ClientOperation {
     private let router: ClientRouter
     private let timeout: Duration
     private let completion: ClientConnection.Completion
-    /// A callback for the connection on which the call has succeeded. It comes before the completion.
+    /// A callback for the connection on which the call has succeeded, or on which the state machine or the session has
+    /// refused a command of a session. It comes before the completion.
     var answeredBy: ((ClientConnection, ClientRoute) -> Void)?
     private var phase = Phase.waiting
     private var timers: [Scheduled<Void>] = []
@@ -170,7 +171,7 @@ final class ClientOperation {
                 confirm(route)
                 answeredBy?(connection, route)
                 finish(.success(response))
-            case .failure(let error): failed(error, at: route, connection.server)
+            case .failure(let error): failed(error, at: route, connection)
             }
         }
         guard self.generation == generation, case .sent = phase, let call else { return }
@@ -199,7 +200,8 @@ final class ClientOperation {
         }
     }
 
-    private func failed(_ error: RaftError, at route: ClientRoute, _ server: ServerHello) {
+    private func failed(_ error: RaftError, at route: ClientRoute, _ connection: ClientConnection) {
+        let server = connection.server
         var error = error
         if error.outcome == .unknown, request.isChange { isUnknown = true }
         if error.code == .unknown, !request.isChange {
@@ -246,6 +248,9 @@ final class ClientOperation {
             retry(after: error, at: route)
         default:
             if error.outcome == .committed { confirm(route) }
+            if case .proposeInSession = request.kind, error.outcome == .committed || error.code == .sessionExpired {
+                answeredBy?(connection, route)
+            }
             finish(.failure(error))
         }
     }
@@ -342,12 +347,7 @@ final class ClientOperation {
         for timer in timers { timer.cancel() }
         timers = []
         attemptTimer?.cancel()
-        if isUnknown, case .failure(var error) = result, error.outcome == .rejected {
-            error.outcome = .unknown
-            error.message += "; an earlier attempt may or may not be applied"
-            return completion(.failure(error))
-        }
-        completion(result)
+        completion(isUnknown ? result.mapError(\.afterUnknownAttempt) : result)
     }
 
     private func schedule(in duration: Duration, _ task: @escaping () -> Void) -> Scheduled<Void> {
@@ -356,6 +356,15 @@ final class ClientOperation {
 }
 
 extension RaftError {
+    /// The error of a call whose last attempt has failed with this one, if an earlier attempt may have been applied.
+    var afterUnknownAttempt: RaftError {
+        guard outcome == .rejected else { return self }
+        var error = self
+        error.outcome = .unknown
+        error.message += "; an earlier attempt may or may not be applied"
+        return error
+    }
+
     /// Returns the error for a query that is not repeated, because it may have crashed its node.
     static func lostQuery(_ cause: RaftError) -> RaftError {
         RaftError(

@@ -53,15 +53,14 @@ final class ClientRouter {
 
     // MARK: Operations
 
+    /// - Parameter isLimited: Whether the call fails if `maximumOperations` others are in flight.
     func start(
-        _ id: UInt64, _ request: ClientRequest, timeout: Duration? = nil,
+        _ id: UInt64, _ request: ClientRequest, timeout: Duration? = nil, isLimited: Bool = true,
         answeredBy: ((ClientConnection, ClientRoute) -> Void)? = nil,
         completion: @escaping ClientConnection.Completion
     ) {
-        guard !isClosed else {
-            return completion(.failure(RaftError(.closed, "the client is closed")))
-        }
-        guard operations.count < options.maximumOperations else {
+        guard !isClosed else { return completion(.failure(.clientClosed)) }
+        guard !isLimited || operations.count < options.maximumOperations else {
             let message = "\(operations.count) calls have no answer yet: wait before making more"
             return completion(.failure(RaftError(.overloaded, message)))
         }

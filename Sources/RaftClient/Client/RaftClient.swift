@@ -26,7 +26,7 @@ import Synchronization
 /// Any task may use the client. Cancelling the task cancels the call. The outcome of a proposal that was already sent
 /// is then *unknown*.
 public final class RaftClient: Sendable {
-    private let eventLoop: any EventLoop
+    let eventLoop: any EventLoop
     private let router: NIOLoopBoundBox<ClientRouter>
     private let nextID = Atomic<UInt64>(1)
     private let isClosed = Atomic<Bool>(false)
@@ -180,23 +180,21 @@ public final class RaftClient: Sendable {
         answeredBy: (@Sendable (ClientConnection, ClientRoute) -> Void)? = nil, _ value: (ClientResponse) -> Value?
     ) async throws(RaftError) -> Value {
         var request = request
-        request.trace = tracer.currentTrace ?? options.trace
-        let span = tracer.startSpan(.call, in: request.trace, [.message(request.name)])
-        if let span {
-            request.trace = span.context
-        } else if tracer.hasSpans, request.trace == nil {
-            request.trace = .unsampled
-        }
+        let (span, trace) = startSpan(named: request.name)
+        request.trace = trace
         let result = await send(request, timeout: timeout, answeredBy: answeredBy)
         if let span { end(span, result) }
-        let response = try result.get()
-        guard let value = value(response) else {
-            throw RaftError(.protocolBroken, "unexpected answer from the node", outcome: .unknown)
-        }
-        return value
+        return try result.value(value)
     }
 
-    private func end(_ span: OpenSpan, _ result: Result<ClientResponse, RaftError>) {
+    /// Starts the span of a call if it is sampled, and returns it with the trace that its request carries.
+    func startSpan(named name: @autoclosure () -> String) -> (span: OpenSpan?, trace: TraceContext?) {
+        let parent = tracer.currentTrace ?? options.trace
+        let span = tracer.startSpan(.call, in: parent, [.message(name())])
+        return (span, span?.context ?? parent ?? (tracer.hasSpans ? .unsampled : nil))
+    }
+
+    func end(_ span: OpenSpan, _ result: Result<ClientResponse, RaftError>) {
         switch result {
         case .success: tracer.end(span, [.outcome("done")])
         case .failure(let error): tracer.fail(span, because: error.reasonForSpan, [.outcome("\(error.outcome)")])
@@ -222,6 +220,16 @@ public final class RaftClient: Sendable {
             cancellation.set()
             eventLoop.execute { [router] in router.value.cancel(id) }
         }
+    }
+}
+
+extension Result<ClientResponse, RaftError> {
+    /// Returns a part of the response, or throws if the call has failed or the response is of another kind.
+    func value<Value>(_ part: (ClientResponse) -> Value?) throws(RaftError) -> Value {
+        guard let value = part(try get()) else {
+            throw RaftError(.protocolBroken, "unexpected answer from the node", outcome: .unknown)
+        }
+        return value
     }
 }
 

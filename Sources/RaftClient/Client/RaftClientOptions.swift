@@ -33,6 +33,8 @@ public struct RaftClientOptions: Hashable, Sendable {
     /// The maximum backoff between rounds of attempts.
     public var maximumBackoff: Duration = .milliseconds(500)
     /// The maximum number of in-flight calls. Further calls fail with *overloaded*.
+    ///
+    /// The submitted commands of each session have this limit for themselves, and wait instead.
     public var maximumOperations = 65_536
     /// The trace for calls whose task has no trace of its own. Nil for none.
     package var trace: TraceContext?

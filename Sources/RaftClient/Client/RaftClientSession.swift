@@ -1,32 +1,47 @@
+import NIOCore
 public import RaftCore
 package import RaftMembership
+import RaftTracing
 import Synchronization
 
 /// A client session, which makes retries idempotent: each command is applied exactly once (D§6.3, rule W4).
 ///
 /// The session opens with the first command, and again after it has expired. Any task may use it. Commands that are
-/// proposed concurrently are applied in any order. Close a session that you no longer need, because a cluster keeps a
-/// limited number of them.
+/// proposed concurrently are applied in any order; ``submit(_:)`` keeps their order. Close a session that you no longer
+/// need, because a cluster keeps a limited number of them.
 public final class RaftClientSession: Replicated {
     public typealias Machine = AnyStateMachine
 
-    private enum Phase {
+    private enum Phase: FlowControlState {
         case closed
         /// One call is opening the session, and the others wait.
         case opening([UInt64: CheckedContinuation<Void, Never>])
         case open(OpenedSession, SessionSerials)
+
+        var isFull: Bool {
+            if case .open(_, let serials) = self { serials.isFull } else { false }
+        }
     }
 
     private let client: RaftClient
-    private let phase = Mutex(Phase.closed)
+    private let phase = FlowControl(Phase.closed)
     private let nextWaiter = Atomic<UInt64>(0)
+    private let window: FlowControl<PipelineWindow>
+    /// The submitted commands; empty before the first one.
+    private let pipeline: NIOLoopBoundBox<CommandPipeline?>
+    /// The command that was submitted last; nil if there was none since `close`.
+    private let lastSubmitted = Mutex<SubmittedCommand?>(nil)
     /// The maximum number of attempts if the session expires before the command is sent.
-    private static let attempts = 3
+    static let attempts = 3
 
-    init(_ client: RaftClient) { self.client = client }
+    init(_ client: RaftClient) {
+        self.client = client
+        window = FlowControl(PipelineWindow(client.options))
+        pipeline = .makeEmptyBox(valueType: CommandPipeline.self, eventLoop: client.eventLoop)
+    }
 
     /// Proposes an encoded command, which is applied exactly once, and returns its encoded output. Retries until the
-    /// client's timeout.
+    /// client's timeout. It waits while as many commands are in flight as the cluster keeps results for a session.
     ///
     /// - Throws: `RaftError`. Its outcome is *unknown* only if the call timed out before a response arrived, or if the
     ///   session expired between two attempts.
@@ -64,6 +79,38 @@ public final class RaftClientSession: Replicated {
         return outcomes
     }
 
+    /// Submits an encoded command without waiting for its outcome. It is applied at most once, and never after a
+    /// command that is submitted later (rule W14).
+    ///
+    /// The call waits while 1,024 commands or 4 MiB are in flight, or ``RaftClientOptions/maximumOperations``. The
+    /// client's timeout counts from the last answer to an earlier command. A command is retried unless a later one may
+    /// have been applied. Then it is *rejected*, or *unknown* if its answer was lost.
+    ///
+    /// - Throws: `RaftError` of code `cancelled` or `closed` if the command was not submitted.
+    public func submit(_ command: [UInt8]) async throws(RaftError) -> PendingOutput<[UInt8]> {
+        try await window.reserve { $0.add(command.count) }
+        let submitted = SubmittedCommand()
+        let (span, trace) = client.startSpan(named: "submit")
+        // This keeps the client open until the command has its outcome.
+        let completion: @Sendable (Result<ClientResponse, RaftError>) -> Void = { [client] result in
+            if let span { client.end(span, result) }
+            submitted.complete(with: result)
+        }
+        let isOpen = client.withRouter { [self] router in
+            if pipeline.value == nil {
+                pipeline.value = CommandPipeline(router: router, window: window, probeID: client.makeID())
+            }
+            pipeline.value?.add(command, trace: trace, completion: completion)
+        }
+        guard isOpen else {
+            window.withLock { $0.remove(command.count) }
+            completion(.failure(.clientClosed))
+            throw .clientClosed
+        }
+        lastSubmitted.withLock { $0 = submitted }
+        return PendingOutput { () async throws(RaftError) in try await submitted.output() }
+    }
+
     /// Returns the state machine's encoded answer to an encoded query.
     public func query(_ query: [UInt8], _ guarantee: ReadGuarantee) async throws(RaftError) -> [UInt8] {
         try await client.query(query, guarantee)
@@ -86,16 +133,19 @@ public final class RaftClientSession: Replicated {
         var attempt = 1
         while true {
             let session = try await opened(until: end)
-            guard let call = call(in: session) else {
+            guard let call = try await reserveCall(in: session) else {
                 // Another call has noticed that the session expired.
-                if !isOpen(session.id), attempt < Self.attempts {
-                    attempt += 1
-                    continue
+                guard attempt < Self.attempts else {
+                    throw RaftError(.sessionExpired, "the session expired before the command was sent")
                 }
-                let message = "this session has too many commands without an answer"
-                throw RaftError(.overloaded, message)
+                attempt += 1
+                continue
             }
             defer { ended(call) }
+            // The calls that this one has waited for began earlier, so they have timed out no later than it does.
+            guard ContinuousClock.now < end else {
+                throw RaftError(.timedOut, "earlier commands of the session got no answer in \(client.options.timeout)")
+            }
             do throws(RaftError) {
                 return try await client.perform(.propose(command, as: call), timeout: Self.left(until: end)) {
                     response in response.bytes.map { ($0, response.index) }
@@ -111,8 +161,13 @@ public final class RaftClientSession: Replicated {
     }
 
     /// Closes the session and drops its results. If this takes more than a second, the session expires instead.
+    ///
+    /// It first waits for the outcome of the last submitted command.
     public func close() async {
         let timeout = min(client.options.timeout, .seconds(1))
+        if let session = await drainPipeline() {
+            await close(session, within: timeout)
+        }
         // Waits for a session that is just being opened, and closes it too.
         await waitForOpening(until: ContinuousClock.now + timeout)
         let session: SessionID? = phase.withLock { phase in
@@ -121,7 +176,21 @@ public final class RaftClientSession: Replicated {
             return opened.id
         }
         guard let session else { return }
+        await close(session, within: timeout)
+    }
+
+    private func close(_ session: SessionID, within timeout: Duration) async {
         _ = try? await client.perform(.close(session), timeout: timeout) { $0.bytes }
+    }
+
+    /// Waits for the last submitted command, and returns its session; nil if there is none to close.
+    private func drainPipeline() async -> SessionID? {
+        guard let last = lastSubmitted.withLock({ $0.take() }) else { return nil }
+        _ = try? await last.output()
+        return await withCheckedContinuation { continuation in
+            let isOpen = client.withRouter { [pipeline] _ in continuation.resume(returning: pipeline.value?.session) }
+            if !isOpen { continuation.resume(returning: nil) }
+        }
     }
 
     // MARK: The session
@@ -158,8 +227,7 @@ public final class RaftClientSession: Replicated {
             return session
         } catch {
             leave(.closed)
-            // The command was not sent.
-            throw RaftError(error.code, error.message, outcome: .rejected, leader: error.leader)
+            throw error.forUnsentCommand
         }
     }
 
@@ -210,12 +278,6 @@ public final class RaftClientSession: Replicated {
         continuation?.resume()
     }
 
-    private func isOpen(_ id: SessionID) -> Bool {
-        phase.withLock { phase in
-            if case .open(let session, _) = phase { session.id == id } else { false }
-        }
-    }
-
     private func forget(_ id: SessionID) {
         phase.withLock { phase in
             if case .open(let session, _) = phase, session.id == id { phase = .closed }
@@ -224,8 +286,9 @@ public final class RaftClientSession: Replicated {
 
     // MARK: Serials
 
-    private func call(in session: OpenedSession) -> SessionCall? {
-        phase.withLock { phase in
+    /// Waits for a free serial; nil if the session is no longer the current one.
+    private func reserveCall(in session: OpenedSession) async throws(RaftError) -> SessionCall? {
+        try await phase.reserve { phase in
             guard case .open(let current, var serials) = phase, current.id == session.id,
                 let serial = serials.reserveSerial()
             else { return nil }
@@ -245,6 +308,11 @@ public final class RaftClientSession: Replicated {
     private static func left(until end: ContinuousClock.Instant) -> Duration {
         max(.milliseconds(1), end - ContinuousClock.now)
     }
+}
+
+extension RaftError {
+    /// The error for a command that was not sent, because opening its session has failed with this one.
+    var forUnsentCommand: RaftError { RaftError(code, message, outcome: .rejected, leader: leader) }
 }
 
 extension RaftClient {

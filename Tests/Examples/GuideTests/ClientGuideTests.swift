@@ -34,6 +34,18 @@ struct ClientGuideTests {
         }
     }
 
+    private func buy(inOrder counts: [UInt8], from tickets: some Replicated<Tickets>) async throws -> [Int] {
+        var pending: [PendingOutput<Int>] = []
+        for count in counts {
+            pending.append(try await tickets.submit(count))
+        }
+        var left: [Int] = []
+        for output in pending {
+            left.append(try await output.value)
+        }
+        return left
+    }
+
     private func use(_ addresses: [String]) async throws {
         var options = RaftClientOptions()
         options.machine = Tickets.name
@@ -45,7 +57,8 @@ struct ClientGuideTests {
 
         #expect(left == 7 && seen == 7)
         #expect(await buy(8, from: tickets) == "only 7 are left")
-        #expect(await buy(7, from: tickets) == "done, 0 are left")
+        #expect(try await buy(inOrder: [1, 2, 1], from: tickets) == [6, 4, 3])
+        #expect(await buy(3, from: tickets) == "done, 0 are left")
         let refused = await #expect(throws: RaftError.self) { try await tickets.query("left") }
         #expect(refused?.refusal(as: SoldOut.self)?.left == 0)
         await client.close()

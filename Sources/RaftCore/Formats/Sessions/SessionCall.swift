@@ -64,9 +64,12 @@ package struct SessionSerials: Sendable {
     /// The lowest serial without a result. The cluster drops results below it.
     package var lowestUnanswered: UInt64 { waiting.first ?? next }
 
+    /// Whether the next command must wait for the result of an earlier one.
+    package var isFull: Bool { next - lowestUnanswered >= window }
+
     /// Returns the serial for the next command; nil while too many commands wait for their results.
     package mutating func reserveSerial() -> UInt64? {
-        guard next - lowestUnanswered < window, next < maximumWireValue - 1 else { return nil }
+        guard !isFull, next < maximumWireValue - 1 else { return nil }
         defer { next += 1 }
         waiting.append(next)
         return next
