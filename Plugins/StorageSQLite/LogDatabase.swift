@@ -157,7 +157,7 @@ final class LogDatabase: @unchecked Sendable {
         }
         state = next
         highestCommit = next.commit
-        files.recordLastCommit(next.commit)
+        try? files.recordLastCommit(next.commit)
         if batches.contains(where: { $0.truncateAfter != nil || $0.purgeThrough != nil }) { mayHaveGarbage = true }
     }
 
@@ -175,7 +175,7 @@ final class LogDatabase: @unchecked Sendable {
     /// If a frame is corrupt later, SQLite puts the earlier ones over that newer file. Only the number of the last
     /// commit shows that, so it must survive a power failure from now on (rule D11).
     func checkpoint() throws {
-        files.recordLastCommit(highestCommit, syncs: true)
+        try files.recordLastCommit(highestCommit, syncs: true)
         try connection.checkpoint()
     }
 

@@ -122,13 +122,15 @@ struct LogFiles: Sendable {
     /// Records a commit that is durable, outside of the database.
     ///
     /// SQLite takes a corrupt frame or a missing write-ahead log for a crash, and silently drops the commits from there
-    /// on. This number shows that (rule D11). It is never ahead of the data, so it needs no fsync and may fail: after a
-    /// power failure it is older, and the node's mark covers all but the last second (rule M10).
-    func recordLastCommit(_ number: UInt64, syncs: Bool = false) {
+    /// on. This number shows that (rule D11). It is never ahead of the data, so only a checkpoint depends on it: after
+    /// a power failure it is older, and the node's mark covers all but the last second (rule M10).
+    func recordLastCommit(_ number: UInt64, syncs: Bool = false) throws {
         var writer = ByteWriter(capacity: 8)
         writer.write(number)
-        Checksummed.seal(writer.bytes).withUnsafeBytes { _ = try? lastCommit.write($0, at: 0) }
-        if syncs { try? lastCommit.sync() }
+        try Checksummed.seal(writer.bytes).withUnsafeBytes { try lastCommit.write($0, at: 0) }
+        if syncs {
+            try lastCommit.sync()
+        }
     }
 }
 #endif

@@ -310,7 +310,12 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         defer { draft.resume() }
         if !deferredRecords.isEmpty {
             defer { database.rollback() }
-            try database.commit(deferredRecords)
+            do {
+                try database.commit(deferredRecords)
+            } catch let corruption as DatabaseCorruption {
+                // The node keeps its log, and runs until a snapshot replaces the database (rule C18).
+                throw StorageError(.locked, corruption.description)
+            }
             deferredRecords = []
         }
         try database.sync()

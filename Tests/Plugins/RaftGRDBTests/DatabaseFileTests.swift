@@ -209,11 +209,11 @@ struct DatabaseFileTests {
 
     @Test(
         "A copy leaves out free pages, and its receiver can use them (S11)",
-        arguments: [1, 1015, 1016, 1017, 1018, 2500], [false, true])
+        arguments: [1, 1013, 1014, 1015, 1016, 2500], [false, true])
     func freePages(count: Int, areAtEnd: Bool) throws {
         let one = try OpenStore()
         let other = try OpenStore()
-        let old = "CREATE TABLE old AS SELECT zeroblob(\(count * 4092 - 3000))"
+        let old = "CREATE TABLE old AS SELECT zeroblob(\(count * 4084 - 3000))"
         let kept = "CREATE TABLE dbstat AS SELECT 7"
         try one.commit(Scripts.Command(areAtEnd ? "\(kept); \(old)" : "\(old); \(kept)"))
         try one.commit("DROP TABLE old")

@@ -94,6 +94,21 @@ struct PageChecksumTests {
         try expectRepair(of: copy)
     }
 
+    @Test("A first page that only the write-ahead log still has does not turn the checksums off (C18)")
+    func firstPageInLog() throws {
+        try bench.restart()
+        try bench.machine.sync()()
+        var image = try DirectoryImage(ofDatabaseIn: bench.directory.path)
+        var file = try #require(image.files["db"])
+        file.replaceSubrange(0..<4096, with: repeatElement(0, count: 4096))
+        file[try place(of: "needle", in: file)] ^= 1
+        image.files["db"] = file
+        let copy = try DatabaseCopy(of: image)
+        _ = try copy.machine.open()
+        #expect(throws: (any Error).self) { try copy.rows(Self.query) }
+        try expectRepair(of: copy)
+    }
+
     @Test("Nothing is committed after a corrupt page of statistics, whose error SQLite ignores (C18)")
     func statistics() throws {
         let copy = try changed { $0[try place(of: "ui1 1", in: $0) + 2] ^= 8 }

@@ -27,7 +27,9 @@ struct CheckpointRecord: Equatable {
         guard let log, log.salt == salt else {
             return isComplete ? nil : "it is missing, or its header is corrupt, and a checkpoint has copied only a part"
         }
-        return log.frames >= frames ? nil : "it ends after \(log.frames) frames, but a checkpoint has copied \(frames)"
+        guard log.frames < frames else { return nil }
+        let remedy = isComplete ? "; the database file is whole without it, so on a last node move it away" : ""
+        return "it ends after \(log.frames) frames, but a checkpoint has copied \(frames)\(remedy)"
     }
 
     /// Returns the record in a file. One that is torn or corrupt says nothing about the log, like an empty file.

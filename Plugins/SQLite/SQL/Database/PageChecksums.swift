@@ -67,7 +67,13 @@ enum PageChecksums {
         let first = try Page(reading: file, at: 0)
         let trailer = first.bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: pageSize - size, as: UInt64.self) }
         if UInt64(littleEndian: trailer) >> 32 == stamp(at: 0) { return true }
-        return areExpected && first.bytes[reserveField] >= size && trailer != 0
+        guard areExpected else { return false }
+        if first.bytes[reserveField] >= size, trailer != 0 { return true }
+        // SQLite opens a file whose first page is lost if the write-ahead log has that page.
+        return try [pageSize, max(0, file.size() / pageSize - 1) * pageSize].contains { offset in
+            var page = try Page(reading: file, at: offset)
+            return page.bytes.withUnsafeMutableBytes { unseal($0.baseAddress.unsafelyUnwrapped, at: offset) }
+        }
     }
 
     /// Returns whether the pages of a file have space for checksums.
@@ -78,6 +84,9 @@ enum PageChecksums {
 
     /// Adds the checksums to a file that has space for them, and syncs it. No connection may have it open.
     static func add(to file: File, progress: () -> Void) throws {
+        // This turns the write-ahead mode on. SQLite would need a rollback journal for that, whose weak checksum lets a
+        // power failure put zeros over a nearly empty first page.
+        try [UInt8]([2, 2]).withUnsafeBytes { try file.write($0, at: 18) }
         let free = try freePages(of: file, log: nil)
         for (number, offset) in zip(1..., stride(from: 0, to: try file.size(), by: pageSize)) {
             var page = try Page(reading: file, at: offset)

@@ -69,8 +69,10 @@ package struct InspectOptions: ParsableArguments {
     }
 
     private func appliedIndex(of node: StoppedNode) throws -> LogIndex {
-        let store = try StateStore(opening: storedMachine(of: node, for: "--applied"))
+        let stored = try storedMachine(of: node, for: "--applied")
+        let store = try StateStore(opening: stored)
         defer { store.close() }
+        if let corruption = stored.health.corruption { throw StorageError(.corrupt, corruption) }
         return store.committed.last.index
     }
 }
