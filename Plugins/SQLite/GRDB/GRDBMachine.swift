@@ -264,7 +264,14 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
         try tracer.withSpan("sql.query", fields: [.sqlite]) { try database.read(body) }
     }
 
-    public func answer(_ query: Query) throws -> Answer { try withReader { try machine.answer(query, in: $0) } }
+    public func answer(_ query: Query) throws -> Answer {
+        do {
+            return try withReader { try machine.answer(query, in: $0) }
+        } catch let error as SQLError {
+            // Only a refusal brings its value, such as the code of the quota, to a caller on another member.
+            throw CommandRefused(error)
+        }
+    }
 
     // MARK: Files
 

@@ -3,7 +3,8 @@ import RaftSQLite
 
 /// The token that links a request to the previous one of its stream.
 ///
-/// It needs no signature, because a client can reach each state with statements.
+/// It needs no signature, because a client can reach each state with statements. Our Python driver knows its layout,
+/// and carries the last two fields over to a new stream.
 struct Baton: Equatable {
     /// The key under which the leader holds the stream, which is valid once.
     ///

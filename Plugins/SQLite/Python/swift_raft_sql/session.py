@@ -32,6 +32,8 @@ class Session:
         # None while there is no stream. The next statement then opens one, and restores `_foreign_keys`.
         self._baton = None
         self._foreign_keys = foreign_keys
+        # A baton with only last_insert_rowid() and changes(), from which a new stream continues on any member.
+        self._counters = None
         # The first keyword of the statement that has begun the stream's transaction; None without one.
         self._begun_by = None
         # The code and the message with which the caller's transaction has failed. `_begun_by` is None while it is set.
@@ -194,7 +196,7 @@ class Session:
     # MARK: The protocol
 
     def _encode(self, requests):
-        return json.dumps({"baton": self._baton, "requests": requests}, ensure_ascii=False).encode()
+        return json.dumps({"baton": self._baton or self._counters, "requests": requests}, ensure_ascii=False).encode()
 
     def _exchange(self, body, count, timeout):
         """Sends `count` requests, and returns a result and an error for each, of which one is None."""
@@ -203,8 +205,9 @@ class Session:
             outcomes = [_parse_outcome(result) for result in response["results"]]
             self._baton = response["baton"]
             if len(outcomes) == count and self._baton:
+                self._counters = "state.unset.false.false." + self._baton.split(".", 4)[-1]
                 return outcomes
-        except (LookupError, TypeError):
+        except (AttributeError, LookupError, TypeError):
             pass
         raise make_error("OUTCOME_UNKNOWN", "the response is not Hrana")
 

@@ -178,6 +178,13 @@ def test_a_new_stream_gets_the_foreign_keys_of_the_lost_one(proxy, first, script
     assert connection.execute("PRAGMA foreign_keys").fetchall() == [(expected,)]
 
 
+def test_a_new_stream_gets_the_counters_of_the_lost_one(proxy):
+    connection = driver.connect(proxy.url, isolation_level=None)
+    connection.execute("INSERT INTO t (rowid, a) VALUES (41, 1), (42, 2)")
+    fail_once(proxy, "SELECT", "response")
+    assert connection.execute("SELECT last_insert_rowid(), changes()").fetchall() == [(42, 2)]
+
+
 @pytest.mark.parametrize("first", ["rollback", "commit"])
 def test_a_stream_that_the_leader_does_not_know_keeps_its_foreign_keys(stored, first):
     connection = driver.connect(URLS[0])
