@@ -219,8 +219,11 @@ struct CallerThreadTests {
 
     private func makeBusyFollower(entries: Int) throws -> DriverBench {
         let follower = try DriverBench(TestEngine.three, commitsInstantly: true, isInline: false)
-        follower.environment.set(follower.environment.now() + PassThrottle.interval)
-        for _ in 0..<entries {
+        for number in 0...entries {
+            // The first request also commits the configuration, so it gets an interval of its own.
+            if number == 1 {
+                follower.environment.set(follower.environment.now() + PassThrottle.interval)
+            }
             let previous = follower.engine.log.last
             var builder = EntryBatchBuilder(firstIndex: previous.index.next)
             builder.append(.command, term: 1, payload: [7])
@@ -248,6 +251,6 @@ struct CallerThreadTests {
         let follower = try makeBusyFollower(entries: 20)
         follower.read(.anyAge)
         follower.settle()
-        #expect(follower.reads.values.map(\.commands.count) == [20])
+        #expect(follower.reads.values.map(\.commands.count) == [21])
     }
 }

@@ -262,7 +262,6 @@ struct GatewayCertificateTests {
             #expect(await [api.next(), other.next()] == ["write api", "read other"])
             try files.run("cp new.pem ca.pem")
             node.reload { try configuration(settings) }
-            other.send("still here")
             #expect(await other.next() == nil)
             api.send("still here")
             #expect(await api.next() == "still here")

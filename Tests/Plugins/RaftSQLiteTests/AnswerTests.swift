@@ -88,8 +88,11 @@ struct AnswerTests {
     @Test("The work to restore changes() for a trigger is bounded")
     func restoredChanges() throws {
         let bench = try Bench(Self.schema + "; CREATE TRIGGER r AFTER INSERT ON t BEGIN DELETE FROM child; END")
-        let reason = try refusal { try bench.apply(command("INSERT INTO t VALUES (changes())", afterChanges: .max)) }
+        let insert = "INSERT INTO t VALUES (changes())"
+        let reason = try refusal { try bench.apply(command(insert, afterChanges: 100_001)) }
         #expect(reason.contains("cannot use changes()"))
+        try bench.apply(command(insert, afterChanges: 100_000))
+        #expect(try bench.rows("SELECT a FROM t") == [[100_000]])
         try bench.apply(command("INSERT INTO parent VALUES (changes())", afterChanges: 1 << 40))
         #expect(try bench.rows("SELECT id FROM parent") == [[.integer(1 << 40)]])
     }
@@ -106,8 +109,8 @@ struct AnswerTests {
         #expect(try bench.apply(command("SELECT total_changes()")).last?.rows == [[0]])
         #expect(try bench.apply(command("CREATE VIRTUAL TABLE v USING fts5 (a)")).last?.implicitChanges == nil)
         try bench.execute("CREATE TRIGGER r AFTER INSERT ON t BEGIN INSERT INTO parent VALUES (NULL); END")
-        try bench.apply(command("INSERT INTO t VALUES (changes()), (changes())", afterChanges: 5))
-        #expect(try bench.rows("SELECT a FROM t") == [[5], [0]])
+        try bench.apply(command("INSERT INTO t VALUES (changes())", afterChanges: 100_001))
+        #expect(try bench.rows("SELECT a FROM t") == [[100_001]])
         bench.version = 2
         #expect(try refusal { try bench.execute(invalid) }.contains("not valid UTF-8"))
     }

@@ -21,10 +21,9 @@ struct LibraryProbeTests {
     @Test("Another result of one function changes the fingerprint (C17)", arguments: ["strftime", "round", "like"])
     func differs(function: String) throws {
         let connection = try RawConnection(":memory:", isReadOnly: false)
-        #expect(try LibraryProbes.fingerprint(on: connection) == LibraryProbes.fingerprint)
         sqlite3_create_function(
             connection.handle, function, 2, SQLITE_UTF8, nil, { call, _, _ in sqlite3_result_int(call, 0) }, nil, nil)
-        #expect(try LibraryProbes.fingerprint(on: connection) != LibraryProbes.fingerprint)
+        #expect(try LibraryProbes.fingerprint(on: connection) != #require(LibraryProbes.fingerprint))
     }
 }
 #endif

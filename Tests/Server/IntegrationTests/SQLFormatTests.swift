@@ -41,8 +41,8 @@ extension RealProcesses {
                     }
                 }
             },
-            LaterFormat("the snapshot of a database", of: "sql", .restore("snapshot-")) {
-                try $0.writeSnapshotFile(versionAt: 4)
+            LaterFormat("the snapshot of a database", of: "sql", .restore("backup")) {
+                try $0.raiseVersionInBackup(at: 4)
             },
         ]
 

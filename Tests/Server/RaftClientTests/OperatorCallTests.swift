@@ -21,7 +21,7 @@ struct OperatorCallTests {
         "member":{"id":1,"incarnation":10},"promoteWhenCaughtUp":false,\
         "staysAsLearner":false},{"addresses":["unix:2","tcp:a:1"],"isReadReplica":false,\
         "member":{"id":2,"incarnation":11},"promoteWhenCaughtUp":false,"staysAsLearner":false}],\
-        "versions":{"features":1,"machine":2,"name":""},"voters":[1,2]}
+        "versions":{"features":2,"machine":2,"name":""},"voters":[1,2]}
         """
 
     private func text(_ value: some Encodable) -> String { String(decoding: WireJSON.encode(value), as: UTF8.self) }

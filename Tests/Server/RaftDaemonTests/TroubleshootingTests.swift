@@ -33,9 +33,11 @@ struct TroubleshootingTests {
     /// Returns all Swift sources as one text, in which strings that are broken over lines are whole again.
     private static func sources() throws -> String {
         var text = ""
-        for path in try FileManager.default.subpathsOfDirectory(atPath: packageDirectory + "/Sources")
-        where path.hasSuffix(".swift") {
-            for line in try Self.text(of: "Sources/" + path).split(separator: "\n") {
+        let paths = try ["Sources/", "Plugins/"].flatMap { folder in
+            try FileManager.default.subpathsOfDirectory(atPath: packageDirectory + "/" + folder).map { folder + $0 }
+        }
+        for path in paths where path.hasSuffix(".swift") {
+            for line in try Self.text(of: path).split(separator: "\n") {
                 let code = line.drop { $0 == " " }
                 if code.hasPrefix("+ \""), text.last == "\"" {
                     text.removeLast()

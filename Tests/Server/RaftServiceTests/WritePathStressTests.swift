@@ -200,11 +200,15 @@ struct WritePathStressTests {
         #expect(early.isEmpty, "commands were answered before their commit")
         #expect(positions.count == ledger.count, "a command was applied twice")
         var answered = 0
+        var lastPositions: [Int: Int] = [:]
         for number in groups.flatMap(\.numbers) {
             #expect(results[number]?.count == 1, "call \(number) must end once")
             switch results[number]?.first {
             case .success(let position):
                 answered += 1
+                let caller = number / (Self.rounds * Self.groupSize)
+                let former = lastPositions.updateValue(position, forKey: caller) ?? -1
+                #expect(former < position, "command \(number) has overtaken an earlier one of its caller")
                 #expect(positions[number] == position, "call \(number) has the output of another command")
             case .failure(let error) where error.outcome == .rejected:
                 #expect(positions[number] == nil, "command \(number) was rejected and applied: \(error)")

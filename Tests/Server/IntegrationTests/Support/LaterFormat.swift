@@ -101,6 +101,24 @@ extension Data {
 }
 
 extension KeptData {
+    /// Sets a later version at an offset in the state machine's part of the backup, whose body is one chunk.
+    func raiseVersionInBackup(at offset: Int) throws {
+        try change("backup") { bytes in
+            let header = bytes[number: 12]
+            let body = header + 8..<bytes.count - 8
+            let former = Data(bytes[header + 4..<header + 8])
+            bytes[body.lowerBound + 12 + bytes[number: body.lowerBound + 8] + offset] = 9
+            // The record of the snapshot and the chunk both have the checksum of the body.
+            let checksum = bytes[body].checksum
+            for place in bytes.places(of: former) where place.lowerBound < body.lowerBound {
+                bytes[number: place.lowerBound] = checksum
+            }
+            bytes.seal((52 + Int(bytes[46]))..<header, checksumAt: 4)
+            bytes.seal(0..<header, checksumAt: 8)
+            bytes.seal(0..<bytes.count, checksumAt: bytes.count - 4)
+        }
+    }
+
     /// Writes the body in the backup as a snapshot file, with a later version at an offset in the state machine's part.
     func writeSnapshotFile(versionAt offset: Int) throws {
         let backup = try read("backup")
