@@ -42,8 +42,8 @@ final class ClientOperation {
     /// refused a command of a session. It comes before the completion.
     var answeredBy: ((ClientConnection, ClientRoute) -> Void)?
     private var phase = Phase.waiting
-    private var timers: [Scheduled<Void>] = []
-    private var attemptTimer: Scheduled<Void>?
+    private var deadlineTimer: SharedTimers.Timer?
+    private var attemptTimer: SharedTimers.Timer?
     /// The time after which an idempotent request is retried. It doubles, because the answer may need longer.
     private var attemptTimeout: Duration
     private var round = Round()
@@ -76,8 +76,7 @@ final class ClientOperation {
     }
 
     func start() {
-        let deadline = schedule(in: timeout) { [weak self] in self?.deadlineReached() }
-        timers.append(deadline)
+        deadlineTimer = router.timers.schedule(in: timeout) { [weak self] in self?.deadlineReached() }
         attempt(at: router.target(for: request))
     }
 
@@ -112,7 +111,7 @@ final class ClientOperation {
         let delay = delay ?? max(.milliseconds(100), min(Self.headStart, timeout / 8))
         let generation = generation
         attemptTimer?.cancel()
-        attemptTimer = schedule(in: delay) { [weak self] in
+        attemptTimer = router.timers.schedule(in: delay) { [weak self] in
             guard let self, self.generation == generation, case .waiting = phase else { return }
             // The addresses of a host name may become known later. Without backoff, the timers of many calls could keep
             // a busy event loop from the very socket that they wait for.
@@ -179,7 +178,7 @@ final class ClientOperation {
         guard request.isRepeatable, attemptTimeout < timeout else { return }
         // A node is also silent while it crashes, or before it reaches the step at which it does.
         if connection.server.mayCrashAtQueries, request.isQuery { return }
-        attemptTimer = schedule(in: attemptTimeout) { [weak self] in
+        attemptTimer = router.timers.schedule(in: attemptTimeout) { [weak self] in
             guard let self, self.generation == generation, case .sent = phase else { return }
             self.generation += 1
             connection.forget(call)
@@ -297,7 +296,7 @@ final class ClientOperation {
         let wait = Duration.nanoseconds(Int64(nanoseconds * Double.random(in: 0.5...1)))
         backoff = min(backoff * 2, router.options.maximumBackoff)
         let generation = generation
-        attemptTimer = schedule(in: wait) { [weak self] in
+        attemptTimer = router.timers.schedule(in: wait) { [weak self] in
             guard let self, self.generation == generation, case .waiting = phase else { return }
             attempt(at: router.target(for: request))
         }
@@ -344,14 +343,9 @@ final class ClientOperation {
         if case .done = phase { return }
         phase = .done
         generation += 1
-        for timer in timers { timer.cancel() }
-        timers = []
+        deadlineTimer?.cancel()
         attemptTimer?.cancel()
         completion(isUnknown ? result.mapError(\.afterUnknownAttempt) : result)
-    }
-
-    private func schedule(in duration: Duration, _ task: @escaping () -> Void) -> Scheduled<Void> {
-        router.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(duration), task)
     }
 }
 

@@ -23,6 +23,7 @@ final class ClientRouter {
     let endpoints: ClientEndpoints
     let options: RaftClientOptions
     let eventLoop: any EventLoop
+    let timers: SharedTimers
     let streams = OpenStreams()
     /// The name of the only cluster that gets requests; nil until the first handshake, unless the user has given it.
     private(set) var clusterName: String?
@@ -48,6 +49,7 @@ final class ClientRouter {
         self.options = options
         self.certificates = certificates
         self.eventLoop = eventLoop
+        timers = SharedTimers(on: eventLoop)
         clusterName = options.clusterName
     }
 

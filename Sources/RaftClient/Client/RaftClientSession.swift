@@ -21,6 +21,14 @@ public final class RaftClientSession: Replicated {
         var isFull: Bool {
             if case .open(_, let serials) = self { serials.isFull } else { false }
         }
+
+        /// Changes the serials of a session without copying them; nil if it is not the open one.
+        mutating func changeSerials<Value>(of id: SessionID, _ body: (inout SessionSerials) -> Value?) -> Value? {
+            guard case .open(let session, var serials) = self, session.id == id else { return nil }
+            self = .closed
+            defer { self = .open(session, serials) }
+            return body(&serials)
+        }
     }
 
     private let client: RaftClient
@@ -289,20 +297,16 @@ public final class RaftClientSession: Replicated {
     /// Waits for a free serial; nil if the session is no longer the current one.
     private func reserveCall(in session: OpenedSession) async throws(RaftError) -> SessionCall? {
         try await phase.reserve { phase in
-            guard case .open(let current, var serials) = phase, current.id == session.id,
-                let serial = serials.reserveSerial()
-            else { return nil }
-            phase = .open(current, serials)
-            return SessionCall(session: current.id, serial: serial, lowestUnanswered: serials.lowestUnanswered)
+            phase.changeSerials(of: session.id) { serials in
+                serials.reserveSerial().map {
+                    SessionCall(session: session.id, serial: $0, lowestUnanswered: serials.lowestUnanswered)
+                }
+            }
         }
     }
 
     private func ended(_ call: SessionCall) {
-        phase.withLock { phase in
-            guard case .open(let current, var serials) = phase, current.id == call.session else { return }
-            serials.end(call.serial)
-            phase = .open(current, serials)
-        }
+        phase.withLock { _ = $0.changeSerials(of: call.session) { $0.end(call.serial) } }
     }
 
     private static func left(until end: ContinuousClock.Instant) -> Duration {

@@ -2,18 +2,20 @@ import RaftMembership
 import RaftTracing
 import Synchronization
 
-/// The end of a submitted command. It is not nested, because a generic type would be looked up at each use.
-private struct SubmissionState {
-    var isCompleted = false
-    /// The signal for the tasks that wait; nil as long as none needs it.
-    var end: Termination?
+/// The flags of a submitted command. They are not nested, because a generic type would be looked up at each use.
+private enum SubmissionFlag {
+    static var completed: UInt8 { 1 }
+    /// Somebody waits for the signal. Otherwise the completion needs no lock.
+    static var watched: UInt8 { 2 }
 }
 
 /// A proposal that keeps its outcome for tasks that ask later.
 @usableFromInline
 final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
-    // Unchecked, because the outcome is written once, before the lock publishes `isCompleted`, and read after that.
-    private let state = Mutex(SubmissionState())
+    // Unchecked, because the outcome is written once, before `flags` publishes it, and read after that.
+    private let flags = Atomic<UInt8>(0)
+    /// The signal for the tasks that wait; nil as long as none needs it. It is set before the flag `watched`.
+    private let signal = Mutex<Termination?>(nil)
     /// Ends the span of the call; nil if it is not traced. It is set before the proposal is posted.
     @exclusivity(unchecked) private var endSpan: (@Sendable (RaftError?) -> Void)?
     @exclusivity(unchecked) private var failure: (any Error)?
@@ -55,7 +57,7 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
         return nil
     }
 
-    @usableFromInline var isCompleted: Bool { state.withLock { $0.isCompleted } }
+    @usableFromInline var isCompleted: Bool { flags.load(ordering: .acquiring) & SubmissionFlag.completed != 0 }
 
     /// Throws the error of a proposal that has completed. Otherwise `output` is initialised.
     @usableFromInline
@@ -72,11 +74,11 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
 
     /// The signal of the completion; nil after it.
     private var end: Termination? {
-        state.withLock { state in
-            guard !state.isCompleted else { return nil }
-            state.end = state.end ?? Termination()
-            return state.end
+        let end = signal.withLock { signal in
+            signal = signal ?? Termination()
+            return signal
         }
+        return set(SubmissionFlag.watched) & SubmissionFlag.completed == 0 ? end : nil
     }
 
     override func succeed(_ output: Output, at index: LogIndex) {
@@ -92,11 +94,13 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
     }
 
     private func complete() {
-        let end = state.withLock { state in
-            assert(!state.isCompleted, "a call completes exactly once (rule W1)")
-            state.isCompleted = true
-            return state.end.take()
+        let former = set(SubmissionFlag.completed)
+        assert(former & SubmissionFlag.completed == 0, "a call completes exactly once (rule W1)")
+        if former & SubmissionFlag.watched != 0 {
+            signal.withLock { $0 }?.end(nil)
         }
-        end?.end(nil)
     }
+
+    /// Sets a flag, and returns the former flags.
+    private func set(_ flag: UInt8) -> UInt8 { flags.bitwiseOr(flag, ordering: .acquiringAndReleasing).oldValue }
 }
