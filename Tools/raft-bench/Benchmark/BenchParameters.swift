@@ -41,6 +41,8 @@ struct BenchParameters: Hashable, Sendable {
     var rate: Double?
     /// The number of commands that a client proposes in one call.
     var batch = 1
+    /// The number of commands that a client keeps in flight with `submit`; nil if it uses `propose`.
+    var window: Int?
     var target = LoadTarget.leader
     /// Whether the command is a `Codable` enum, and not `size` bytes with a codec of their own.
     var isCodable = false

@@ -39,7 +39,12 @@ struct InProcessLoad<Machine: BenchMachine>: Sendable {
         let (usage, _) = try await withThrowingTaskGroup(of: Void.self) { group in
             for client in 0..<parameters.clients {
                 let histogram = histograms[client % histograms.count]
-                group.addTask { await drive(client, until: schedule, histogram: histogram, errors: errors) }
+                group.addTask {
+                    guard let window = parameters.window else {
+                        return await drive(client, until: schedule, histogram: histogram, errors: errors)
+                    }
+                    try await submit(window, of: client, until: schedule, histogram: histogram)
+                }
             }
             try await schedule.waitForWarmUp()
             let usage = try await Usage.measure(in: directory, children: [], during: schedule.waitForPlannedEnd)
@@ -102,6 +107,27 @@ struct InProcessLoad<Machine: BenchMachine>: Sendable {
             start = end
             left -= count
         }
+    }
+
+    /// Keeps `count` commands of a client in flight until the schedule ends. Throws if one fails.
+    private func submit(_ count: Int, of client: Int, until schedule: Schedule, histogram: LatencyHistogram)
+        async throws
+    {
+        let command = Machine.command(of: client, size: parameters.size)
+        var ring: [(output: PendingOutput<Machine.Output>, start: UInt64)] = []
+        var now = MonotonicClock.nanoseconds()
+        var position = 0
+        while now < schedule.end {
+            if position < ring.count {
+                _ = try await ring[position].output.value
+                now = MonotonicClock.nanoseconds()
+                if schedule.counts(now) { histogram.record(now - ring[position].start) }
+            }
+            let output = sessions.isEmpty ? try await node.submit(command) : try await sessions[0].submit(command)
+            if position < ring.count { ring[position] = (output, now) } else { ring.append((output, now)) }
+            position = (position + 1) % count
+        }
+        for (output, _) in ring { _ = try await output.value }
     }
 
     /// Runs the operations of a client until the schedule ends.

@@ -17,6 +17,17 @@ final class RepeatableEnvironment: RuntimeEnvironment {
         func stop() { inner.stop() }
     }
 
+    /// The callers' pool, whose jobs run on the driver's thread.
+    private struct OneThreadPool: CallerPool {
+        let inner: any CallerPool
+        let queue: any SerialQueue
+
+        var hasLargeStacks: Bool { inner.hasLargeStacks }
+        var runsCurrentTask: Bool { inner.runsCurrentTask }
+        func schedule(_ job: any Job) { queue.schedule(job) }
+        func runOutsideTask(_ work: @escaping @Sendable () -> Void) { inner.runOutsideTask(work) }
+    }
+
     let driverQueue: any TimedQueue
     private let inner: any RuntimeEnvironment
     private let clock: StoppedClock
@@ -41,6 +52,10 @@ final class RepeatableEnvironment: RuntimeEnvironment {
 
     func now() -> Instant { Instant(nanoseconds: clock.nanoseconds) }
     var readClock: @Sendable () -> UInt64 { { [clock] in clock.nanoseconds } }
+    var readTick: (@Sendable () -> UInt64)? { inner.readTick }
+    var callerPool: (any CallerPool)? {
+        inner.callerPool.map { hasOneThread ? OneThreadPool(inner: $0, queue: inner.driverQueue) : $0 }
+    }
     func random() -> UInt64 { inner.random() }
     func makeThreading() -> ReaderThreading? { hasOneThread ? nil : inner.makeThreading() }
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue {

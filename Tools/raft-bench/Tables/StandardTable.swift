@@ -1,7 +1,7 @@
 /// The rates of an embedded node with default settings, beside that of etcd's Raft library.
 struct StandardTable: Sendable {
     /// A group of lines that can be measured alone.
-    enum Row: String, TableRowName { case memory, codable, durable, read, follower, client }
+    enum Row: String, TableRowName { case memory, pipeline, codable, durable, read, follower, client }
 
     /// The library and the load that one line measures.
     enum Subject: Hashable, Sendable {
@@ -73,7 +73,8 @@ struct StandardTable: Sendable {
                 var load = load
                 load.clients = callers
                 load.duration = duration
-                return Line(row: row, workload: workload, subject: .own(load), peerCallers: isCompared ? callers : nil)
+                let peerCallers = isCompared ? load.window ?? callers : nil
+                return Line(row: row, workload: workload, subject: .own(load), peerCallers: peerCallers)
             }
         }
         func bySize(_ workload: String, _ load: BenchParameters) -> [Line] {
@@ -83,13 +84,19 @@ struct StandardTable: Sendable {
         }
         return switch row {
         case .memory: each([1, 64, 1024], "in memory", of: BenchParameters(), isCompared: true)
+        case .pipeline:
+            each([1], "in memory, 1,024 submitted", of: BenchParameters(window: 1024), isCompared: true)
         case .codable:
             each([64], "in memory, a `Codable` enum", of: BenchParameters(isCodable: true), isCompared: true)
         case .durable:
             each([1, 64, 1024], "LMDB and Unix sockets", of: BenchParameters(storage: .lmdb, transport: .unix))
         case .read: each([1, 1024], "`read`", of: BenchParameters(readRatio: 1))
         case .follower: bySize("at a follower", BenchParameters(target: .follower))
-        case .client: bySize("`RaftClient` and Unix sockets", BenchParameters(transport: .unix, target: .client))
+        case .client:
+            bySize("`RaftClient` and Unix sockets", BenchParameters(transport: .unix, target: .client))
+                + each(
+                    [1], "`RaftClient` and Unix sockets, 1,024 submitted",
+                    of: BenchParameters(transport: .unix, window: 1024, target: .client))
         }
     }
 
