@@ -2,8 +2,8 @@ import NIOCore
 
 /// The timers of a client's calls. Use it only on its event loop.
 ///
-/// Nearly every timer is cancelled, for which an event loop searches all its tasks. With a task for each timer, the cost
-/// of a call would grow with the number of calls in flight. So timers that are due in one millisecond share a task.
+/// Nearly every timer is cancelled, for which an event loop searches all its tasks. With a task for each timer, the
+/// cost of a call would grow with the number of calls in flight. So the timers of one millisecond share a task.
 final class SharedTimers {
     /// A task that runs once, unless it is cancelled.
     final class Timer {

@@ -49,7 +49,7 @@ final class CheckedDatabase: Sendable {
     init?(at path: String, isOwn: Bool, progress: () -> Void) throws {
         let file = try File(opening: path)
         guard try PageChecksums.exist(in: file, areExpected: DatabaseFiles.hasBarrier(at: path)) else { return nil }
-        let log = try WriteAheadLog(at: path + "-wal", progress: progress)
+        let log = try RecoveredWAL(at: path + "-wal", progress: progress)
         let free = try PageChecksums.freePages(of: file, log: log)
         let recordFile = try Self.openRecord(at: path + Self.recordSuffix, isWritable: isOwn)
         let record = try recordFile.map(CheckpointRecord.read) ?? CheckpointRecord()

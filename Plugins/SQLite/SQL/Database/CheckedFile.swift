@@ -148,10 +148,10 @@ final class CheckedFile {
 
     /// Returns the frame whose page an access touches, and whether it has all of that page at its end.
     private static func frame(count: Int, at offset: Int) -> (number: Int, isWhole: Bool)? {
-        guard offset >= WriteAheadLog.headerSize else { return nil }
-        let (number, start) = WriteAheadLog.place(of: offset)
-        guard start + count > WriteAheadLog.frameHeaderSize else { return nil }
-        return (number, count >= pageSize && start + count == WriteAheadLog.frameSize)
+        guard offset >= RecoveredWAL.headerSize else { return nil }
+        let (number, start) = RecoveredWAL.place(of: offset)
+        guard start + count > RecoveredWAL.frameHeaderSize else { return nil }
+        return (number, count >= pageSize && start + count == RecoveredWAL.frameSize)
     }
 
     private func readLog(into bytes: UnsafeMutableRawPointer, count: Int, at offset: Int) -> Int32 {

@@ -23,7 +23,7 @@ struct CheckpointRecord: Equatable {
     var isComplete = true
 
     /// Returns the reason why the database file and this log do not make one commit; nil if they do.
-    func mismatch(with log: WriteAheadLog?) -> String? {
+    func mismatch(with log: RecoveredWAL?) -> String? {
         guard let log, log.salt == salt else {
             return isComplete ? nil : "it is missing, or its header is corrupt, and a checkpoint has copied only a part"
         }

@@ -84,7 +84,7 @@ enum PageChecksums {
 
     /// Adds the checksums to a file that has space for them, and syncs it. No connection may have it open.
     static func add(to file: File, progress: () -> Void) throws {
-        // This turns the write-ahead mode on. SQLite would need a rollback journal for that, whose weak checksum lets a
+        // This turns the write-ahead mode on. SQLite would do that in its rollback mode, whose weak checksums let a
         // power failure put zeros over a nearly empty first page.
         try [UInt8]([2, 2]).withUnsafeBytes { try file.write($0, at: 18) }
         let free = try freePages(of: file, log: nil)
@@ -105,7 +105,7 @@ enum PageChecksums {
     /// Returns the leaves of SQLite's list of free pages. They have no content, so they may never have been written.
     ///
     /// A corrupt list gives a wrong set, and no error: SQLite's own read of that list reports it.
-    static func freePages(of file: File, log: WriteAheadLog?) throws -> UsedPages {
+    static func freePages(of file: File, log: RecoveredWAL?) throws -> UsedPages {
         func read(_ number: Int) throws -> Page {
             try log?.page(number) ?? Page(reading: file, at: (number - 1) * pageSize)
         }

@@ -24,13 +24,13 @@ struct SpilledFrames {
 
     /// Follows a write to the log, and returns false if it begins a frame that would never get a checksum.
     mutating func admitsWrite(of bytes: UnsafeRawPointer, count: Int, at offset: Int) -> Bool {
-        guard offset >= WriteAheadLog.headerSize else { return true }
-        let (frame, start) = WriteAheadLog.place(of: offset)
+        guard offset >= RecoveredWAL.headerSize else { return true }
+        let (frame, start) = RecoveredWAL.place(of: offset)
         let isAppended = begun.take() == frame
-        if start == WriteAheadLog.frameHeaderSize, !isAppended {
+        if start == RecoveredWAL.frameHeaderSize, !isAppended {
             firstPostponed = min(firstPostponed ?? frame, frame)
         }
-        guard start == 0, count == WriteAheadLog.frameHeaderSize else { return true }
+        guard start == 0, count == RecoveredWAL.frameHeaderSize else { return true }
         begun = frame
         // The salt is put off too.
         if bytes.loadUnaligned(fromByteOffset: 8, as: UInt64.self) != 0 { firstPostponed = nil }

@@ -12,7 +12,7 @@ import Darwin
 ///
 /// SQLite does not tell how much it has recovered, and its next checkpoint would destroy the evidence.
 /// <https://sqlite.org/fileformat2.html#walformat> describes the file.
-struct WriteAheadLog {
+struct RecoveredWAL {
     static let headerSize = 32
     static let frameHeaderSize = 24
     static let frameSize = frameHeaderSize + PageChecksums.pageSize
