@@ -9,10 +9,11 @@ extension Diagnosis {
         let halts = members.filter { $0.silence == nil }.compactMap(\.report).map(\.status.halt)
         // One report among several members does not show that the command is the cause.
         guard halts.count >= min(2, members.count), let first = halts.first ?? nil else { return nil }
-        // A command that meets a bug of a library can make every member report corruption.
+        // A command that meets a bug of a library can make every member report corruption. On a sole member, the
+        // disk is far more likely the cause.
         guard
             first.cause == .command || first.cause == .skip
-                || first.cause == .corruption && authority.status.library != nil
+                || first.cause == .corruption && authority.status.library != nil && halts.count > 1
         else {
             return nil
         }

@@ -4,6 +4,7 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 @testable import RaftSQLite
@@ -56,6 +57,21 @@ extension RealProcesses {
             #expect(try await cluster.raftctl(["status"]).output.contains("had diverged"))
             try await run("verify", "--clear")
             #expect(try await !cluster.raftctl(["status"]).output.contains("had diverged"))
+        }
+
+        @Test("inspect finds a corrupt page of an index, which no digest reads (C18)", .slow)
+        func inspectIndex() async throws {
+            let cluster = try await ProcessCluster.started(["machine.module": "sql"])
+            let sql = "CREATE TABLE t (a); CREATE INDEX i ON t (upper(a)); INSERT INTO t VALUES ('needle')"
+            try #require(try await cluster.raftctl(["sql", sql]).code == 0)
+            try #require(try await cluster.raftctl(["verify"]).code == 0)
+            try await cluster.stop(3)
+            let file = URL(filePath: cluster.path("3/state.sqlite"))
+            var bytes = try Data(contentsOf: file)
+            bytes[try #require(bytes.range(of: Data("NEEDLE".utf8))).lowerBound] ^= 1
+            try bytes.write(to: file)
+            let ran = try await Ran.program("raftd", ["inspect", "--state", "--config", cluster.path("3.yaml")])
+            #expect(ran.code == 1 && ran.output.contains("wrong checksum"), "\(ran)")
         }
     }
 }

@@ -334,6 +334,16 @@ struct DiagnosisTests {
         #expect(isAdvised(two.with(1) { $0?.status.appliedIndex = 7 }))
     }
 
+    @Test("Corruption counts as the fault of a command only if several members meet it at one entry (C11, C18)")
+    func commonCorruption() throws {
+        func advisesSkip(_ cluster: SampleCluster) -> Bool {
+            let halted = cluster.with(1) { $0?.status.library = "SQLite 1" }.failing(1, 2, 3, cause: .corruption)
+            return Diagnosis(halted.view()).problems.contains { $0.command == "raftctl skip-entry 7" }
+        }
+        #expect(advisesSkip(try SampleCluster(machine: "sql")))
+        #expect(!advisesSkip(try SampleCluster(voters: [1], machine: "sql")))
+    }
+
     @Test("A switch of the library is an outage, and a halted member is told what it needs (C17)")
     func libraries() throws {
         let old = try SampleCluster(machine: "sql").with(1, 2, 3) {

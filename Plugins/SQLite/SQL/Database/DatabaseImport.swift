@@ -77,7 +77,7 @@ extension ReplicatedDatabase {
         throw StorageError(
             .corrupt,
             "\(corruption); if sqlite3 has changed the file, or if you have no better one and accept wrong values, "
-                + "copy its folder, run VACUUM INTO 'FILE' with sqlite3 on that copy, and restore FILE")
+                + "copy its folder, run \"REINDEX; VACUUM INTO 'FILE'\" with sqlite3 on that copy, and restore FILE")
     }
 
     /// Throws if a file ends within a page. SQLite would fill that page with zeros, and its checks would not notice.

@@ -59,7 +59,10 @@ package struct InspectOptions: ParsableArguments {
         let stored = try storedMachine(of: node, for: "--state")
         let store = try StateStore(opening: stored)
         defer { store.close() }
-        do { try stored.snapshot()?.writeForDigest(to: SnapshotSink { _ in }) } catch {
+        let sink = SnapshotSink { _ in }
+        // A digest alone leaves out what can be derived, such as the indexes of a database.
+        sink.checksIntegrity = true
+        do { try stored.snapshot()?.writeForDigest(to: sink) } catch {
             if stored.health.corruption == nil { throw error }
         }
         if let corruption = stored.health.corruption { return corruption }
