@@ -24,6 +24,8 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     private let threads: (writer: WorkerThread, readers: ReaderPool?)?
     /// Called before each result is returned.
     private let delay: @Sendable () async -> Void
+    /// The task of the last submitted command, which the next one follows.
+    private let lastSubmitted = Mutex<Task<Result<Machine.Output, RaftError>, Never>?>(nil)
     /// Whether only reads of any age succeed, as on a member that is cut off from the others.
     let isPartitioned = Atomic(false)
     /// The number of reads that have failed for that reason.
@@ -235,6 +237,31 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         _ commands: [Machine.Command], requiredTerm: Term?
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
         try await write { $0.propose(commands, requiredTerm: requiredTerm) }
+    }
+
+    /// Applies a command before it returns, unless the write lock is held. Commands then wait in their order.
+    public func submit(_ command: Machine.Command) async throws(RaftError) -> PendingOutput<Machine.Output> {
+        try RaftError.checkCancellation()
+        _ = try Machine.payload(of: command)
+        let task = lastSubmitted.withLock { last in
+            let task = Task { [earlier = last] () -> Result<Machine.Output, RaftError> in
+                _ = await earlier?.value
+                do throws(RaftError) { return .success(try await self.propose(command)) } catch {
+                    return .failure(error)
+                }
+            }
+            last = task
+            return task
+        }
+        guard state.withLock({ $0.lockHolder != nil }) else {
+            let result = await task.value
+            return PendingOutput { () throws(RaftError) in try result.get() }
+        }
+        return PendingOutput { () async throws(RaftError) in
+            try await CancellableCall<Machine.Output>.run(ifCancelled: .cancelledAfterSending) { call in
+                Task { call.complete(with: await task.value) }
+            }
+        }
     }
 
     /// Waits for the write lock. Here it never expires, and disk space is unlimited.

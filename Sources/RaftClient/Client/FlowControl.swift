@@ -22,10 +22,13 @@ final class FlowControl<State: FlowControlState>: Sendable {
         if let immediate { return immediate }
         // One release may free capacity for several tasks, and a task that is woken may have been cancelled.
         defer { withLock { _ in } }
+        var hasWaited = false
         while true {
-            try await wait()
+            try await wait(atFront: hasWaited)
             let value: Value? = guarded.withLock { $0.state.isFull ? nil : body(&$0.state) }
             if let value { return value }
+            // Another task that was woken has taken the capacity. This one keeps its place.
+            hasWaited = true
         }
     }
 
@@ -39,12 +42,12 @@ final class FlowControl<State: FlowControlState>: Sendable {
         return value
     }
 
-    private func wait() async throws(RaftError) {
+    private func wait(atFront: Bool) async throws(RaftError) {
         var waiter: CancellableCall<Void>?
         do throws(RaftError) {
             try await CancellableCall<Void>.run(ifCancelled: .cancelledBeforeSending) { call in
                 waiter = call
-                guarded.withLock { $0.waiting.append(call) }
+                guarded.withLock { atFront ? $0.waiting.prepend(call) : $0.waiting.append(call) }
                 withLock { _ in }
             }
         } catch {

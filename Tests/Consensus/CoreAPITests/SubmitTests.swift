@@ -89,6 +89,18 @@ struct SubmitTests {
         #expect(admit() == nil)
     }
 
+    @Test("A TestCluster queues submitted commands behind its write lock, in order (W14)")
+    func testClusterWithLock() async throws {
+        let cluster = TestCluster(Log())
+        let lock = try await cluster.acquireWriteLock(WriteLockOptions())
+        var pending: [PendingOutput<Int>] = []
+        for command in 1...20 { pending.append(try await cluster.submit(command)) }
+        lock.release()
+        for (position, output) in pending.enumerated() {
+            #expect(try await output.value == position + 1)
+        }
+    }
+
     @Test("A TestCluster takes submitted commands, and reports a failure with the outcome")
     func testCluster() async throws {
         let cluster = TestCluster(Log())

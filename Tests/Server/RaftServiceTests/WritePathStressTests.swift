@@ -1,8 +1,12 @@
+import Logging
+import RaftClient
 import RaftCore
 import RaftMembership
+import RaftService
 import RaftStorageLMDB
 import RaftTracing
 import RaftTransportUnix
+import ServiceLifecycle
 import Synchronization
 import TestHelpers
 import Testing
@@ -70,7 +74,7 @@ struct WritePathStressTests {
         }
     }
 
-    private enum Call: CaseIterable { case single, batch, remoteBurst, cancelledSingle, cancelledBatch }
+    private enum Call: CaseIterable { case single, batch, submitted, remoteBurst, cancelledSingle, cancelledBatch }
 
     /// The commands that a caller has sent together.
     private typealias Group = (call: Call, numbers: [Int])
@@ -103,6 +107,38 @@ struct WritePathStressTests {
         let longest = ledgers.max { $0.count < $1.count } ?? []
         #expect(ledgers.allSatisfy { longest.starts(with: $0) }, "the nodes have applied different commands")
         check(groups, against: longest)
+    }
+
+    @Test("The submitted commands of a client keep their order while the leader changes and stops (W14)", .slow)
+    func client() async throws {
+        let directory = try TemporaryDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let nodes = try await form(in: directory)
+        let addresses = nodes.indices.map { directory.socket("client\($0)") }
+        let services = zip(nodes, addresses).map {
+            ServiceGroup(services: [RaftService($0, admin: $1)], logger: Logger(label: "test"))
+        }
+        let running = services.map { service in Task { try await service.run() } }
+        var options = RaftClientOptions()
+        options.timeout = .seconds(120)
+        let client = RaftClient(endpoints: try addresses.map { try RaftAddress($0) }, options: options)
+        let numbers = Array(0..<5000)
+        await submit(numbers, to: client.machine(Ledger.self)) { number in
+            if number == 3500 {
+                await services[0].triggerGracefulShutdown()
+            }
+            guard number == 1500 || number == 2500 else { return }
+            for node in nodes where (try? await node.transferLeadership()) != nil {
+                break
+            }
+        }
+        await client.close()
+        let ledger = await readLedger(of: nodes[1])
+        for (service, task) in zip(services, running) {
+            await service.triggerGracefulShutdown()
+            try await task.value
+        }
+        check([(.submitted, numbers)], against: ledger)
     }
 
     private func form(in directory: TemporaryDirectory) async throws -> [Raft<Ledger>] {
@@ -160,6 +196,7 @@ struct WritePathStressTests {
     private func make(_ call: Call, with numbers: [Int], on node: Raft<Ledger>) async {
         switch call {
         case .single, .batch: await propose(numbers, on: node)
+        case .submitted: await submit(numbers, to: node) { _ in }
         case .cancelledSingle, .cancelledBatch:
             let running = Task { await propose(numbers, on: node) }
             // The delays range from none to more than a commit takes, so some cancellations meet the completion.
@@ -176,6 +213,21 @@ struct WritePathStressTests {
                 }
             }
             for await _ in answers.prefix(numbers.count) {}
+        }
+    }
+
+    private func submit(_ numbers: [Int], to target: some Replicated<Ledger>, after step: (Int) async -> Void) async {
+        var pending: [(number: Int, output: PendingOutput<Int>)] = []
+        for number in numbers {
+            do { pending.append((number, try await target.submit(number))) } catch {
+                outcomes.record(.failure(error), of: number)
+            }
+            await step(number)
+        }
+        for (number, output) in pending {
+            do { outcomes.record(.success(try await output.value), of: number) } catch {
+                outcomes.record(.failure(error), of: number)
+            }
         }
     }
 
@@ -219,7 +271,7 @@ struct WritePathStressTests {
         for group in groups {
             let applied = group.numbers.compactMap { positions[$0] }
             #expect(applied == applied.sorted(), "commands \(group.numbers) were reordered")
-            guard group.call != .remoteBurst else { continue }
+            guard group.call != .remoteBurst, group.call != .submitted else { continue }
             let prefix = group.numbers.prefix { positions[$0] != nil }
             #expect(prefix.count == applied.count, "the batch \(group.numbers) has a gap")
         }
