@@ -65,6 +65,23 @@ struct SnapshotTriggerTests {
         #expect(node.persist().outcomes == [.snapshotTaken(snapshot, purged: 9)])
     }
 
+    @Test("A call reports the snapshot that is durable, and not a later one whose write is pending (D1)")
+    func overtakenSnapshot() throws {
+        var node = try TestEngine(log: [1], commit: 1)
+        var taken: [Snapshot] = []
+        for number: UInt64 in [1, 2] {
+            node.receive(node.append(1, after: TestEngine.id(1, 2), [], commit: LogIndex(number)))
+            node.step(.applied(through: LogIndex(number)))
+            node.step(.snapshotRequested(CallID(rawValue: number), compacts: false))
+            let taking = try #require(node.engine.snapshots.taking)
+            var snapshot = Self.sent
+            snapshot.last = taking.last
+            node.step(.snapshotTaken(taking.order, .taken(snapshot)))
+            taken.append(snapshot)
+        }
+        #expect(node.persist().outcomes == taken.map { .snapshotTaken($0, purged: 0) })
+    }
+
     @Test("On a small disk, snapshots are taken earlier, and fewer entries stay in the log (D14)")
     func smallDisk() throws {
         for (capacity, isSmall) in [(1 << 40, false), (400, true)] as [(UInt64, Bool)] {

@@ -125,12 +125,9 @@ extension RaftEngine {
                 log.purge(through: position)
                 write = persist(purgeThrough: position)
             }
-            guard let write else {
-                effects.append(.callEnded(id, .snapshotTaken(newest, purged: log.base.index)))
-                return
-            }
-            // The call completes when the write is durable.
-            call.write = write
+            let outcome = CallOutcome.snapshotTaken(newest, purged: log.base.index)
+            guard let write else { return effects.append(.callEnded(id, outcome)) }
+            call.wait(for: write, thenReporting: outcome)
             snapshots.calls.append(call)
             return
         }
@@ -203,7 +200,7 @@ extension RaftEngine {
         let write = persist(snapshot: snapshot, purgeThrough: position)
         snapshots.recordingWrite = write
         for call in served {
-            snapshots.calls[call].write = write
+            snapshots.calls[call].wait(for: write, thenReporting: .snapshotTaken(snapshot, purged: log.base.index))
         }
         effects.append(.trace(.snapshotTaken(snapshot.id, purged: log.base.index)))
         scheduleEarlySpaceProbe()
@@ -267,8 +264,9 @@ extension RaftEngine {
         if snapshots.recordingWrite == write {
             snapshots.recordingWrite = nil
         }
-        guard !snapshots.calls.isEmpty, let newest = snapshots.newest else { return }
-        completeSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.write == write }
+        guard !snapshots.calls.isEmpty, let outcome = snapshots.calls.last(where: { $0.write == write })?.outcome
+        else { return }
+        completeSnapshotCalls(outcome) { $0.write == write }
     }
 
     mutating func failSnapshotCalls(_ reason: String) { completeSnapshotCalls(.failed(reason)) { $0.write == nil } }

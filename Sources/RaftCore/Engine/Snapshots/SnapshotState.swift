@@ -77,7 +77,21 @@ package struct SnapshotState: Hashable, Sendable {
         /// The last entry that the compaction may remove; nil for no such limit.
         let notAfter: LogIndex?
         /// The write that records the snapshot; nil until it is submitted.
-        var write: WriteID?
+        private(set) var write: WriteID?
+        /// The outcome once `write` is durable. The newest snapshot may then be a later one, which is not (rule D1).
+        private(set) var outcome: CallOutcome?
+
+        init(id: CallID, through: LogIndex, compacts: Bool, notAfter: LogIndex?) {
+            self.id = id
+            self.through = through
+            self.compacts = compacts
+            self.notAfter = notAfter
+        }
+
+        mutating func wait(for write: WriteID, thenReporting outcome: CallOutcome) {
+            self.write = write
+            self.outcome = outcome
+        }
 
         func isServed(by snapshot: Snapshot) -> Bool { write == nil && through <= snapshot.last.index }
     }
