@@ -70,7 +70,7 @@ struct SnapshotTriggerTests {
         var node = try TestEngine(log: [1], commit: 1)
         var taken: [Snapshot] = []
         for number: UInt64 in [1, 2] {
-            node.receive(node.append(1, after: TestEngine.id(1, 2), [], commit: LogIndex(number)))
+            node.receive(node.append(1, after: TestEngine.id(2, 1), [1], commit: LogIndex(number), sequence: number))
             node.step(.applied(through: LogIndex(number)))
             node.step(.snapshotRequested(CallID(rawValue: number), compacts: false))
             let taking = try #require(node.engine.snapshots.taking)
