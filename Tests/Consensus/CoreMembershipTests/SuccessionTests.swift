@@ -77,6 +77,14 @@ struct SuccessionTests {
         #expect(leader.conditions.isQuorumLowOnSpace)
     }
 
+    @Test("A leader that does not serve hands over even to a voter that is low on space (T3)")
+    func successorLowOnSpace() throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.serves = false }
+        let peers = [Fitness(isLowOnSpace: true), Fitness(isLowOnSpace: true)]
+        #expect(leader.lead(seconds: 10, hearing: peers).first?.target == 2)
+    }
+
     @Test("A leader that does not serve gives way, but only to a voter that has served for some time (T3, H1)")
     func notServing() throws {
         var leader = try leader(priority: 10)

@@ -47,7 +47,8 @@ extension RaftEngine {
         guard let slot = membership.slot(of: target) else { return "node \(target) is not a member" }
         guard membership.isVoter(target) else { return "node \(target) is a learner: it cannot lead" }
         if let obstacle = obstacleToTakingOver(slot) { return obstacle }
-        if peers[slot].fitness.isLowOnSpace, !isLowOnSpace {
+        // Serving outweighs space, so a successor would not hand back to a leader that does not serve (rule T3).
+        if peers[slot].fitness.isLowOnSpace, !isLowOnSpace, eligibility.serves {
             return "node \(target) is low on space: it would transfer leadership again"
         }
         return isResponsive(slot) ? nil : "node \(target) is not reachable: it cannot take over"
