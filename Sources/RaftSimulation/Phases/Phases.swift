@@ -22,6 +22,9 @@ package enum PhaseException: String, CaseIterable, Sendable {
     case outgrownDisk
     /// A survivor of the losses that the status has promised has a fault that no node could know of (rule H2).
     case latentFault
+    /// The longest log of the core is on a member that is still quarantined, although a snapshot has made its state
+    /// right. It cannot serve, and the rest of the core cannot get its vote (rule H4).
+    case quarantinedCore
     /// A membership change has taken the quorum from the core, before a leader could know of the lasting faults.
     case lateChange
     /// The autopilot has counted on a member that had lost its data, before a leader could know of that (rule Q1).
@@ -405,6 +408,7 @@ final class Phases {
         }
         if hasLostData, !properties.isQuorum(of: membership, isCorrect) { return .lostQuorum }
         if !survivorsWithLatentFaults.isEmpty { return .latentFault }
+        if !probes.allSatisfy(\.hasSucceeded), isCoreBehindQuarantine { return .quarantinedCore }
         let isChangeEarly = voterSets.since < start + healthDeadline
         if victims.isEmpty, hadCoreQuorum, !hasCoreQuorum, isChangeEarly { return .lateChange }
         // The others excuse only that the cluster is not writable. Calls must succeed all the same.
@@ -441,6 +445,15 @@ final class Phases {
         // and it needs a commit (rule H4).
         let correct = properties.correctMembers.filter { node in !working.contains { $0 === node } }
         return !correct.isEmpty && correct.allSatisfy { $0.disk.image.last.index < base }
+    }
+
+    /// Whether a leader outside of the core has left the rest of the core behind a quarantined member of it.
+    private var isCoreBehindQuarantine: Bool {
+        let audit = configurations[0].audit
+        let chosen = nodes.filter(\.isInCore)
+        let ends = chosen.filter { !audit.isQuarantined($0.id) }.map(\.disk.image.last.index)
+        guard leader?.isInCore == false, let end = ends.max() else { return false }
+        return chosen.contains { $0.disk.image.last.index > end }
     }
 
     /// Whether only a restore could bring a correct state back, while the cluster works and raises the alarm.
