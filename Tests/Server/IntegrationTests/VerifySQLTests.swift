@@ -70,7 +70,8 @@ extension RealProcesses {
             var bytes = try Data(contentsOf: file)
             bytes[try #require(bytes.range(of: Data("NEEDLE".utf8))).lowerBound] ^= 1
             try bytes.write(to: file)
-            let ran = try await Ran.program("raftd", ["inspect", "--state", "--config", cluster.path("3.yaml")])
+            let settings = ["--config", cluster.path("3.yaml"), "--set", "machine.module=sql"]
+            let ran = try await Ran.program("raftd", ["inspect", "--state"] + settings)
             #expect(ran.code == 1 && ran.output.contains("wrong checksum"), "\(ran)")
         }
     }
