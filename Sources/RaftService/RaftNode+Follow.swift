@@ -8,10 +8,21 @@ struct FreshnessCheck {
     var tolerance = Duration.seconds(10)
 }
 
+/// The parts in which the callers of `follow` differ.
+struct FollowOptions<Output: Sendable>: Sendable {
+    /// Whether the node keeps its latest outputs, for readers that resume.
+    var keepsHistory = true
+    var isIncluded: @Sendable (Output) -> Bool = { _ in true }
+    var check = FreshnessCheck()
+    /// The number of excluded outputs in a row after which a reader gets a new position. It is a small part of the
+    /// history, so that the rest covers the time for which the reader is disconnected.
+    var progressInterval: Int { OutputFeed<Output>.capacity / 16 }
+}
+
 /// The result of one of the tasks that `follow` waits for.
 private enum FollowStep<State: Sendable, Output: Sendable>: Sendable {
-    case loaded(State, RaftOutputs<Output>)
-    case received([OutputEvent<Output>], from: RaftOutputs<Output>)
+    /// The outputs to wait for next, and what to deliver before: a state that was loaded, or events that were received.
+    case outputs(RaftOutputs<Output>, of: ClusterID, state: State? = nil, events: [OutputEvent<Output>] = [])
     case finished
 }
 
@@ -37,50 +48,109 @@ extension RaftNode {
         onState: (State) async throws -> Void,
         onOutput: (Machine.Output) async throws -> Void
     ) async throws {
-        try await follow(load, checking: FreshnessCheck(), isolation: isolation, onState: onState, onOutput: onOutput)
+        try await follow(load, after: nil, FollowOptions(keepsHistory: false), isolation: isolation) { event, _ in
+            switch event {
+            case .state(let state): try await onState(state)
+            case .output(let output): try await onOutput(output)
+            case .progress: break
+            }
+        }
+    }
+
+    /// Follows this node's state from a position, and gives each event its position, so that a reader can resume.
+    ///
+    /// A reader that passes the position of its last event, to any member, gets exactly the outputs after it. If this
+    /// node does not have them all, or the position is of another cluster, the first event is the state instead.
+    ///
+    /// From the first such call on, the node keeps its latest 16,384 outputs in memory; with `withRaft` or in a daemon,
+    /// at most 16 MiB of them. It loses them at a restart, and when it installs a snapshot.
+    ///
+    /// Returns and throws as ``follow(_:isolation:onState:onOutput:)`` does.
+    ///
+    /// - Parameters:
+    ///   - load: Returns the part of the state that you need. It is not called while the reader needs no state.
+    ///   - position: The position of the last event that the reader has; nil if it has none.
+    ///   - isIncluded: Returns whether the reader wants an output.
+    ///   - isolation: The caller's actor, whose state `onEvent` may use.
+    ///   - onEvent: Receives the events in log order. If it is slow, it causes a gap, and delays no command.
+    public func follow<State: Sendable>(
+        _ load: @escaping @Sendable (Machine.Reader) throws -> State, after position: FollowPosition? = nil,
+        where isIncluded: @escaping @Sendable (Machine.Output) -> Bool = { _ in true },
+        isolation: isolated (any Actor)? = #isolation,
+        onEvent: (FollowEvent<State, Machine.Output>, FollowPosition) async throws -> Void
+    ) async throws {
+        try await follow(
+            load, after: position, FollowOptions(isIncluded: isIncluded), isolation: isolation, onEvent: onEvent)
     }
 
     func follow<State: Sendable>(
-        _ load: @escaping @Sendable (Machine.Reader) throws -> State, checking check: FreshnessCheck,
-        isolation: isolated (any Actor)? = #isolation,
-        onState: (State) async throws -> Void,
-        onOutput: (Machine.Output) async throws -> Void
+        _ load: @escaping @Sendable (Machine.Reader) throws -> State, after position: FollowPosition?,
+        _ options: FollowOptions<Machine.Output>, isolation: isolated (any Actor)? = #isolation,
+        onEvent: (FollowEvent<State, Machine.Output>, FollowPosition) async throws -> Void
     ) async throws {
         typealias Step = FollowStep<State, Machine.Output>
-        let loadState: @Sendable () async throws -> Step = {
-            try await loadWhenAvailable(load).map { Step.loaded($0.value, $0.outputs) } ?? .finished
+        let checkFreshness: @Sendable () async throws -> Step = {
+            try await cancelWhenGracefulShutdown { try await throwWhenStale(options.check) }
+            return .finished
         }
-        // Until the first load, the caller holds nothing that could be stale.
-        let first = try await loadState()
-        guard case .loaded = first else { return }
         try await withThrowingTaskGroup(of: Step.self) { group in
             defer { group.cancelAll() }
-            group.addTask { first }
-            group.addTask {
-                try await cancelWhenGracefulShutdown { try await throwWhenStale(check) }
-                return .finished
+            // A caller without a position holds nothing that could be stale, until the first load.
+            var isChecking = position != nil
+            if isChecking {
+                group.addTask { try await checkFreshness() }
             }
+            group.addTask { try await begin(load, after: position, keepsHistory: options.keepsHistory) }
+            var excluded = 0
             steps: while let step = try await group.next() {
-                let source: RaftOutputs<Machine.Output>
-                switch step {
-                case .finished: return
-                case .loaded(let state, let outputs):
-                    source = outputs
-                    try await onState(state)
-                case .received(let events, let outputs):
-                    source = outputs
-                    for event in events {
-                        if Task.isCancelled || Task.isShuttingDownGracefully { return }
-                        guard case .output(let output, _) = event else {
-                            group.addTask { try await loadState() }
-                            continue steps
-                        }
-                        try await onOutput(output)
+                guard case .outputs(let source, let cluster, let state, let events) = step else { return }
+                if let state {
+                    if !isChecking {
+                        isChecking = true
+                        group.addTask { try await checkFreshness() }
                     }
+                    try await onEvent(.state(state), FollowPosition(cluster: cluster, index: source.start))
                 }
-                group.addTask { await source.nextBatch().map { Step.received($0, from: source) } ?? .finished }
+                for event in events {
+                    if Task.isCancelled || Task.isShuttingDownGracefully { return }
+                    guard case .output(let output, let index) = event else {
+                        group.addTask { try await begin(load, after: nil, keepsHistory: options.keepsHistory) }
+                        continue steps
+                    }
+                    let isIncluded = options.isIncluded(output)
+                    excluded = isIncluded ? 0 : excluded + 1
+                    guard isIncluded || excluded.isMultiple(of: options.progressInterval) else { continue }
+                    let position = FollowPosition(cluster: cluster, index: index)
+                    try await onEvent(isIncluded ? .output(output) : .progress, position)
+                }
+                group.addTask {
+                    await source.nextBatch().map { Step.outputs(source, of: cluster, events: $0) } ?? .finished
+                }
             }
         }
+    }
+
+    /// Returns the outputs after `position` if this node has them all, and otherwise the state and the later outputs.
+    private func begin<State: Sendable>(
+        _ load: @escaping @Sendable (Machine.Reader) throws -> State, after position: FollowPosition?,
+        keepsHistory: Bool
+    ) async throws -> FollowStep<State, Machine.Output> {
+        if let position {
+            // The position may come from a member that is ahead. After this read, this node has applied it too.
+            guard let present = try await loadWhenAvailable({ _ in })?.outputs else { return .finished }
+            present.keepHistory()
+            if await status().cluster == position.cluster, let outputs = present.resumed(after: position.index) {
+                return .outputs(outputs, of: position.cluster)
+            }
+        }
+        // A node that has answered a read belongs to a cluster.
+        guard let (state, outputs) = try await loadWhenAvailable(load), let cluster = await status().cluster else {
+            return .finished
+        }
+        if keepsHistory {
+            outputs.keepHistory()
+        }
+        return .outputs(outputs, of: cluster, state: .some(state))
     }
 
     /// Returns a service that follows the state as long as your server runs: see `follow`.

@@ -179,7 +179,9 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public func readWithOutputs<Value: Sendable>(
         _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
-        let (machine, store, outputs) = state.withLock { ($0.readable, $0.store, $0.outputs.subscribe()) }
+        let (machine, store, outputs) = state.withLock {
+            ($0.readable, $0.store, $0.outputs.subscribe().dropping(through: $0.applied))
+        }
         guard let store, !store.makesCopies else {
             return (try await use { _ in try machine.withReader(body) }.get(), outputs)
         }

@@ -50,7 +50,9 @@ extension Raft {
     ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
         guard let store, !readsCopies else {
             // The closure runs between two batches.
-            let (machine, outputs) = try await withMachine(.linearizable) { ($0, self.outputs) }
+            let (machine, outputs) = try await withMachine(.linearizable) {
+                ($0, self.outputs.dropping(through: self.driver.applyQueue.applier.appliedIndex))
+            }
             return (try read(machine) {}, outputs)
         }
         return try await outputs.after {

@@ -95,10 +95,10 @@ struct FollowTests {
     /// node's third failed read, with the given tolerance.
     private func errorAfterPartition(tolerance: Duration) async throws -> RaftError.Code? {
         let cluster = TestCluster(Tally())
+        let check = FreshnessCheck(interval: .zero, tolerance: tolerance)
         let following = Task {
-            try await cluster.follow(\.total, checking: FreshnessCheck(interval: .zero, tolerance: tolerance)) { _ in
+            try await cluster.follow(\.total, after: nil, FollowOptions(check: check)) { _, _ in
                 cluster.isPartitioned.store(true, ordering: .relaxed)
-            } onOutput: { _ in
             }
         }
         let closing = Task {
@@ -132,9 +132,8 @@ struct FollowTests {
         try await nodes[0].bootstrap([1: "memory:1", 2: "memory:2"])
         let check = FreshnessCheck(interval: .milliseconds(10), tolerance: .zero)
         let following = Task { [nodes] in
-            try await nodes[0].follow(\.total, checking: check) { _ in
+            try await nodes[0].follow(\.total, after: nil, FollowOptions(check: check)) { _, _ in
                 await nodes[1].shutdown()
-            } onOutput: { _ in
             }
         }
         let error = await #expect(throws: RaftError.self) { try await following.value }

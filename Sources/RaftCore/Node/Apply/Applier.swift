@@ -110,6 +110,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     var hasOutputReaders: Bool { outputs.hasReaders }
 
+    var appliedIndex: LogIndex { state.applied }
+
     /// Queues a request. The driver limits the queue: it accepts no proposals and no reads while too many requests
     /// wait, and passes no entries in memory to a state machine that is far behind.
     func submit(_ request: ApplyRequest) {

@@ -72,6 +72,8 @@ protocol AnyApplier: ThreadBorrower {
     var outputFeed: AnyObject { get }
     /// Whether somebody reads that feed.
     var hasOutputReaders: Bool { get }
+    /// The last applied entry. Only code that the applier calls may use it, such as the completion of a read.
+    var appliedIndex: LogIndex { get }
     /// Moves the applier to its own queue if it still waits for a thread of its callers.
     func cancelLoan()
     /// Queues a request. If the applier runs on the driver's queue, the caller must then call `run`.

@@ -6,7 +6,8 @@ import Synchronization
 /// Broadcasts the outputs of a state machine to any number of readers. Thread-safe.
 ///
 /// All readers share one bounded buffer of batches, so a command costs the same with one reader and with a thousand. A
-/// batch is freed when every reader has consumed it.
+/// batch is freed when every reader has consumed it. While the feed keeps a *history*, for readers that resume, batches
+/// stay until the buffer is full.
 package final class OutputFeed<Output: Sendable>: Sendable {
     private typealias Batch = [OutputEvent<Output>]
 
@@ -22,14 +23,23 @@ package final class OutputFeed<Output: Sendable>: Sendable {
         /// The readers that have taken all batches. They are resumed in this order.
         var waiting: [(id: Int, continuation: CheckedContinuation<Void, Never>)] = []
         var isFinished = false
+        /// The start of the history; nil if none is kept. The batches from that number on have every output after that
+        /// index, and no gap. The number is in `first...end`.
+        var history: (batch: Int, after: LogIndex)?
 
+        var isRead: Bool { readers > 0 || history != nil }
         var end: Int { first + batches.count }
         var isOverfull: Bool { count > OutputFeed.capacity || bytes > OutputFeed.capacityBytes }
 
         /// Marks batches as taken by one reader, and frees what is not needed any more or does not fit.
         mutating func release(_ numbers: Range<Int>) {
             for number in numbers.clamped(to: first..<end) { batches[number - first].unread -= 1 }
-            while let oldest = batches.first, oldest.unread == 0 || isOverfull && batches.count > 1 {
+            while let oldest = batches.first {
+                let isInHistory = history?.batch == first
+                guard oldest.unread == 0 && !isInHistory || isOverfull && batches.count > 1 else { return }
+                if isInHistory, let history, let last = oldest.events.last?.index {
+                    self.history = (first + 1, max(history.after, last))
+                }
                 count -= oldest.events.count
                 bytes -= oldest.bytes
                 batches.removeFirst()
@@ -80,6 +90,11 @@ package final class OutputFeed<Output: Sendable>: Sendable {
             state.batches.append((batch, bytes, state.readers))
             state.count += batch.count
             state.bytes += bytes
+            // A gap is the last event of its batch.
+            if case .gap? = batch.last {
+                state.history = nil
+                isRead.store(state.isRead, ordering: .relaxed)
+            }
             state.release(0..<0)
         }
     }
@@ -106,8 +121,19 @@ package final class OutputFeed<Output: Sendable>: Sendable {
 
     /// Returns the sequence of the outputs that are published from now on.
     package func subscribe() -> RaftOutputs<Output> {
-        let reader = Reader(self)
-        return RaftOutputs { await reader.next() }
+        state.withLock { Reader(self, at: $0.end, in: &$0) }.outputs
+    }
+
+    /// Returns the sequence of the outputs after `index`; nil unless the history has all that were published.
+    private func subscribe(after index: LogIndex) -> RaftOutputs<Output>? {
+        let reader = state.withLock { state -> Reader? in
+            guard let history = state.history, index >= history.after else { return nil }
+            let seen = (history.batch..<state.end).last { number in
+                state.batches[number - state.first].events.last?.index.map { $0 <= index } ?? false
+            }
+            return Reader(self, at: seen.map { $0 + 1 } ?? history.batch, in: &state)
+        }
+        return reader?.outputs.dropping(through: index)
     }
 
     /// `@unchecked Sendable`: the feed's lock protects `position` and `interruptedWait`.
@@ -118,20 +144,36 @@ package final class OutputFeed<Output: Sendable>: Sendable {
         /// The id of the last wait that a cancellation or a graceful shutdown has interrupted.
         private var interruptedWait: Int?
 
-        init(_ feed: OutputFeed) {
+        init(_ feed: OutputFeed, at position: Int, in state: inout State) {
             self.feed = feed
-            position = feed.state.withLock { state in
-                state.readers += 1
-                feed.isRead.store(true, ordering: .relaxed)
-                return state.end
-            }
+            self.position = position
+            for number in position..<state.end { state.batches[number - state.first].unread += 1 }
+            state.readers += 1
+            feed.isRead.store(true, ordering: .relaxed)
         }
 
         deinit {
             feed.state.withLock { state in
                 state.release(position..<state.end)
                 state.readers -= 1
-                feed.isRead.store(state.readers > 0, ordering: .relaxed)
+                feed.isRead.store(state.isRead, ordering: .relaxed)
+            }
+        }
+
+        var outputs: RaftOutputs<Output> {
+            RaftOutputs(
+                nextBatch: { await self.next() }, beginHistory: { self.beginHistory(after: $0) },
+                replay: { [feed] in feed.subscribe(after: $0) })
+        }
+
+        /// Begins the history with the batches that this reader has not taken, unless there is one already.
+        /// - Parameter index: An index after which this reader gets every output, or else a gap.
+        private func beginHistory(after index: LogIndex) {
+            feed.state.withLock { state in
+                guard state.history == nil, position >= state.first,
+                    state.batches[(position - state.first)...].allSatisfy({ $0.events.last?.index != nil })
+                else { return }
+                state.history = (position, index)
             }
         }
 

@@ -7,6 +7,9 @@ public enum OutputEvent<Output: Sendable>: Sendable {
     /// Outputs are missing here, because the reader was too slow, the node has installed a snapshot, or its state
     /// machine has halted. Read the state again.
     case gap
+
+    /// The index of the output; nil for a gap.
+    var index: LogIndex? { if case .output(_, let index) = self { index } else { nil } }
 }
 
 extension OutputEvent: Equatable where Output: Equatable {}
@@ -22,8 +25,12 @@ extension OutputEvent: Equatable where Output: Equatable {}
 public struct RaftOutputs<Output: Sendable>: AsyncSequence, Sendable {
     /// Returns the next events, which are at least one; nil at the end.
     package let nextBatch: @Sendable () async -> [OutputEvent<Output>]?
-
-    init(nextBatch: @escaping @Sendable () async -> [OutputEvent<Output>]?) { self.nextBatch = nextBatch }
+    /// Makes the feed keep the outputs after an index, which these outputs must all have.
+    let beginHistory: @Sendable (LogIndex) -> Void
+    /// Returns a new sequence of the outputs after an index; nil if the feed's history lacks some.
+    let replay: @Sendable (LogIndex) -> RaftOutputs?
+    /// The last entry that the read has seen, for the outputs of `readWithOutputs`. Otherwise zero.
+    package var start = LogIndex.zero
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(nextBatch: nextBatch) }
 
@@ -50,23 +57,37 @@ public struct RaftOutputs<Output: Sendable>: AsyncSequence, Sendable {
         throw RaftError(.overloaded, "the read conflicted repeatedly with commits of the state: retry")
     }
 
-    private func dropping(through last: LogIndex) -> RaftOutputs {
-        RaftOutputs {
+    /// Returns those of these outputs that come after `last`, which becomes their `start`.
+    package func dropping(through last: LogIndex) -> RaftOutputs {
+        let nextLater: @Sendable () async -> [OutputEvent<Output>]? = {
             while let batch = await nextBatch() {
-                let first = batch.firstIndex { if case .output(_, let index) = $0 { index > last } else { true } }
+                let first = batch.firstIndex { $0.index.map { $0 > last } ?? true }
                 if let first { return first == 0 ? batch : Array(batch[first...]) }
             }
             return nil
         }
+        return RaftOutputs(nextBatch: nextLater, beginHistory: beginHistory, replay: replay, start: last)
     }
+
+    /// Makes the node keep its latest outputs, from these on until the next gap. Call it on the outputs of a read,
+    /// before you take any.
+    package func keepHistory() { beginHistory(start) }
+
+    /// Returns a new sequence of the outputs after `index`. Call it on the outputs of a read.
+    /// - Returns: Nil if the node has not kept them all, or if the read has not seen that entry. The read was
+    ///   linearizable, so no member can have given such an index to a reader.
+    package func resumed(after index: LogIndex) -> RaftOutputs? { index <= start ? replay(index) : nil }
 
     /// Returns these outputs in another type. An output that cannot be converted becomes a gap.
     package func converted<Other>(by convert: @escaping @Sendable (Output) throws -> Other) -> RaftOutputs<Other> {
-        RaftOutputs<Other> {
+        let nextConverted: @Sendable () async -> [OutputEvent<Other>]? = {
             await nextBatch()?.map { event in
                 guard case .output(let output, let index) = event else { return .gap }
                 do { return .output(try convert(output), at: index) } catch { return .gap }
             }
         }
+        return RaftOutputs<Other>(
+            nextBatch: nextConverted, beginHistory: beginHistory,
+            replay: { [replay] in replay($0)?.converted(by: convert) }, start: start)
     }
 }

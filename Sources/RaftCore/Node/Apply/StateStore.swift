@@ -38,7 +38,7 @@ package final class StateStore: @unchecked Sendable {
     /// they are too many to keep twice, or for a rollback to decode.
     private var loadedKeys: IdempotencyKeys?
     private let isClosed = Mutex(false)
-    /// The last entry that a new reader sees; zero before the first change, and the largest number during a change.
+    /// The last entry that a new reader sees; the largest number during a change.
     private let visibleIndex = Atomic<UInt64>(0)
     /// Whether the log was not known to contain the state's last entry at the start (rule C15).
     var isUnconfirmed = false
@@ -54,6 +54,7 @@ package final class StateStore: @unchecked Sendable {
         makesCopies = machine.copy() != nil
         do {
             replaceRecords(with: found, of: try Self.decode(found.filter { !$0.value.isEmpty }))
+            visibleIndex.store(committed.last.index.rawValue, ordering: .sequentiallyConsistent)
             try syncIfSpaceAllows()
         } catch {
             machine.close()
