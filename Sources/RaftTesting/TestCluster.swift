@@ -14,9 +14,11 @@ import Synchronization
 /// counter.failure = RaftError(.notLeader, "there is no leader")
 /// ```
 ///
+/// An error of `apply` that is no refusal halts the state machine, as in a node. Later calls fail with `halted`.
+///
 /// A stored state machine is opened, and continues with its index and its time. Each batch of commands is one
 /// transaction, and reads, outputs and streams see it only after the commit. If the disk stays full or locked, the
-/// batch is rolled back and rejected with `diskFull`. At any other error the state machine halts, as in a node.
+/// batch is rolled back and rejected with `diskFull`.
 public final class TestCluster<Machine: StateMachine>: RaftNode {
     private let state: Mutex<TestClusterState<Machine>>
     /// The threads that call a stored state machine, which may block. Nil for a state machine in memory.
@@ -332,7 +334,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     }
 
     public func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer {
-        let answer = try await use { try $0.answer(query) }
+        let answer = try await use { try $0.answerOrRefuse(query) }
         do { return try answer.get() } catch { throw RaftError(refusal: error) }
     }
 

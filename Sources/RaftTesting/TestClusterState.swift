@@ -217,18 +217,32 @@ struct TestClusterState<Machine: StateMachine> {
         if let store {
             results = applyAndCommit(commands, to: store)
         } else {
-            results = commands.map { command in
-                do { return .success(try execute(command)) } catch { return .failure(RaftError(refusal: error)) }
-            }
+            results = applyInMemory(commands)
         }
         return failure.map { failure in results.map { _ in .failure(failure) } } ?? results
     }
 
-    private mutating func execute(_ command: Machine.Command) throws -> Machine.Output {
+    /// Applies the commands up to the first that halts the state machine (rule C11).
+    private mutating func applyInMemory(_ commands: [Machine.Command]) -> [Outcome] {
+        var results: [Outcome] = []
+        do {
+            for command in commands { results.append(try execute(command)) }
+            return results
+        } catch {
+            applied = applied.previous
+            // In a node, the remaining commands are committed, and a corrected program would apply them.
+            let unknown = RaftError(.unknown, halt(because: error).message)
+            return results + commands[results.count...].map { _ in .failure(unknown) }
+        }
+    }
+
+    /// Applies a command, and returns its output or its refusal.
+    /// - Throws: any other error of the state machine.
+    private mutating func execute(_ command: Machine.Command) throws -> Outcome {
         let entry = nextEntry()
-        let output = try machine.apply(command, at: entry)
-        if outputs.hasReaders { outputs.collect(output, at: applied) }
-        return output
+        let outcome = try machine.outcome(of: command, at: entry)
+        if outputs.hasReaders, case .success(let output) = outcome { outputs.collect(output, at: applied) }
+        return outcome.mapError { RaftError(refusal: $0) }
     }
 
     /// Applies an entry without a command.
@@ -254,9 +268,7 @@ struct TestClusterState<Machine: StateMachine> {
         do {
             let results = try commands.enumerated().map { position, command -> Outcome in
                 do {
-                    return .success(try execute(command))
-                } catch let refusal as CommandRefused {
-                    return .failure(RaftError(refusal: refusal))
+                    return try execute(command)
                 } catch let error where !error.isTemporary {
                     throw FailedCommand(position: position, cause: error)
                 }

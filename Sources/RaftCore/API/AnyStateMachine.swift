@@ -13,6 +13,8 @@ public struct AnyStateMachine: StreamingStateMachine, StateMachineWrapper {
 
     package var wrappedStore: (any StoredStateMachine)? { machine.stored }
 
+    package var wrappedErrors: DeclaredErrors { machine.declaredErrors }
+
     package func wrapping(_ copy: any StoredStateMachine) -> Self { Self(copy) }
 
     /// Passes the state machine to `body`, or its reader if that has the wanted type.

@@ -16,7 +16,7 @@ extension Raft {
     public func query(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
     ) async throws(RaftError) -> Machine.Answer {
-        let answer = try await use(guarantee) { try $0.answer(query) }
+        let answer = try await use(guarantee) { try $0.answerOrRefuse(query) }
         do { return try answer.get() } catch { throw RaftError(refusal: error) }
     }
 

@@ -31,7 +31,8 @@ package struct ClientQuery: Sendable {
             guard let answer else { return false }
             completion(.success(answer))
         } catch {
-            completion(.failure(cancellation?.isCancelled == true ? .disconnected : RaftError(refusal: error)))
+            let refusal: any Error = machine.declaredErrors.refusal(ofQuery: error) ?? error
+            completion(.failure(cancellation?.isCancelled == true ? .disconnected : RaftError(refusal: refusal)))
         }
         return true
     }

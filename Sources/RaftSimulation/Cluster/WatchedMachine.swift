@@ -56,6 +56,7 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
     var store: SimulatedStore<Machine>?
     let release: StateMachineRelease
     var wrappedStore: (any StoredStateMachine)? { store }
+    var wrappedErrors: DeclaredErrors { memory.machine.declaredErrors }
     private let watcher: Watcher
     let isInline: Bool
     /// The workload's observer of commands.
@@ -98,7 +99,9 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
             watcher.watcher?.applied(at: entry.index) { try? Machine.encoded(output: output) }
             report(command, at: entry, result: .success(output))
             return output
-        } catch let refusal as CommandRefused {
+        } catch {
+            // A declared error is a refusal in every run, although some simulate a store or an old feature level.
+            guard let refusal = error as? CommandRefused ?? wrappedErrors.refusal(ofCommand: error) else { throw error }
             report(command, at: entry, result: .failure(RaftError(refusal: refusal)))
             throw refusal
         }

@@ -81,5 +81,7 @@ extension FlawedMachine: StateMachineWrapper {
 
     var wrappedStore: (any StoredStateMachine)? { nil }
 
+    var wrappedErrors: DeclaredErrors { DeclaredErrors() }
+
     func wrapping(_ copy: any StoredStateMachine) -> Self { self }
 }

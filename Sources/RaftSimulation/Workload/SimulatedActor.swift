@@ -86,7 +86,7 @@ public final class SimulatedActor<Machine: StateMachine> {
         completion: @escaping (Result<Machine.Answer, RaftError>) -> Void
     ) {
         let answer = { @Sendable (state: WatchedMachine<Machine>) in
-            Result { try state.answer(query) }.mapError { RaftError(refusal: $0) }
+            Result { try state.answerOrRefuse(query) }.mapError { RaftError(refusal: $0) }
         }
         call(completion, request: { raft, reply in raft.read(guarantee, completion: { reply($0.flatMap(answer)) }) })
     }

@@ -13,14 +13,14 @@ struct ClientGuideTests {
     struct Tickets: StateMachine, Codable {
         private var left = 10
 
-        mutating func apply(_ count: UInt8, at entry: EntryPosition) throws -> Int {
-            guard count <= left else { throw CommandRefused(SoldOut(left: left)) }
+        mutating func apply(_ count: UInt8, at entry: EntryPosition) throws(SoldOut) -> Int {
+            guard count <= left else { throw SoldOut(left: left) }
             left -= Int(count)
             return left
         }
 
-        func answer(_ question: String) throws -> Int {
-            guard left > 0 else { throw CommandRefused(SoldOut(left: 0)) }
+        func answer(_ question: String) throws(SoldOut) -> Int {
+            guard left > 0 else { throw SoldOut(left: 0) }
             return left
         }
     }
@@ -61,6 +61,8 @@ struct ClientGuideTests {
         #expect(await buy(3, from: tickets) == "done, 0 are left")
         let refused = await #expect(throws: RaftError.self) { try await tickets.query("left") }
         #expect(refused?.refusal(as: SoldOut.self)?.left == 0)
+        let ended = await #expect(throws: RaftError.self) { for try await _ in tickets.stream("left") { break } }
+        #expect(ended?.refusal(as: SoldOut.self)?.left == 0)
         await client.close()
         #expect(await buy(1, from: tickets).hasPrefix("nothing was bought"))
     }

@@ -4,11 +4,16 @@ import RaftCoding
 /// the code `refused`.
 ///
 /// It must depend only on the command and the state machine's state, so that it is the same on every node (rule C7).
+///
+/// A state machine in memory that declares a `Codable` error type, as in `throws(SeatError)`, throws its values
+/// directly. The node then wraps them in this type.
 public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible {
     /// The reason, in one line.
     public var description: String
     /// The name of the value's type, and the encoded value; nil if the refusal has only a reason.
     private(set) var value: [UInt8]?
+    /// The value itself, also if it is too large to be passed on. Refusals are equal if their encodings are.
+    package private(set) var original: (any Codable & Error)?
     /// The reason why the output of an applied command could not be encoded; nil for a real refusal.
     ///
     /// `AnyStateMachine` reports that with this type, because any other error would halt it.
@@ -27,6 +32,7 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
     /// reason then says so.
     public init<Value: Codable & Error>(_ value: Value) {
         description = "\(value)"
+        original = value
         var bytes = Self.label(of: Value.self)
         guard (try? BinaryCoder.append(value, to: &bytes)) != nil, bytes.count <= Self.maximumValueBytes else {
             description = "a refusal's value cannot be encoded in \(Self.maximumValueBytes) bytes: \(description)"
@@ -45,6 +51,12 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
     init(undecodableQuery error: any Error, name: String, version: Int) {
         description = StateMachineRelease.reason(forUndecodable: "query", error, name: name, version: version)
     }
+
+    public static func == (one: Self, other: Self) -> Bool {
+        one.description == other.description && one.value == other.value && one.outputFailure == other.outputFailure
+    }
+
+    public func hash(into hasher: inout Hasher) { hasher.combine(description) }
 
     /// Returns the bytes that precede a value of `type`: its name, with those of the types around it.
     ///

@@ -45,8 +45,9 @@ public protocol StateMachine: StateMachineCodec {
     ///   - command: The command that was proposed.
     ///   - entry: The command's index, the log's time and the version in use. They are the same on every node.
     /// - Throws: `CommandRefused` to refuse the command: its proposer gets the reason, and the state machine continues.
-    ///   Do not change the state in that case. On any other error the state machine halts before this command, and the
-    ///   node keeps running without it (rules C7, C11).
+    ///   A state machine in memory can instead declare a `Codable` error type, as in `throws(SeatError)`, whose values
+    ///   are refusals too. Do not change the state before a refusal. On any other error the state machine halts before
+    ///   this command, and the node keeps running without it (rules C7, C11).
     mutating func apply(_ command: Command, at entry: EntryPosition) throws -> Output
 
     /// Returns the answer to a query from the current state, without changing it.
@@ -54,7 +55,8 @@ public protocol StateMachine: StateMachineCodec {
     /// Runs on a copy of the state machine, on any thread, while the original may apply further commands. If the state
     /// is in a class, protect it or copy it before a change.
     ///
-    /// - Throws: any error, to refuse the query. Only the caller of the query is affected.
+    /// - Throws: any error, to refuse the query. Only the caller of the query is affected. It gets the value of a
+    ///   `CommandRefused` or of a declared error type, as for ``apply(_:at:)``.
     func answer(_ query: Query) throws -> Answer
 
     /// Passes the current state to `body`, for a read. Default: passes `self`.
@@ -126,6 +128,30 @@ public protocol StateMachine: StateMachineCodec {
     /// - Parameter wallClock: The time since 1970 on that host.
     /// - Throws: any error; the restore or recovery then fails with it.
     mutating func beginNewCluster(timeSince1970 wallClock: Duration) throws
+
+    // MARK: Declared errors
+
+    // The state machine's own `apply` and `answer` also satisfy the two requirements below, from which the compiler
+    // infers the types in their `throws`. Nothing calls them. The requirements above stay untyped, because generic code
+    // could otherwise no longer write `catch SeatError.taken` around them. Overloads must differ in more than their
+    // errors, so these have result types of their own.
+
+    /// The error type that `apply` declares: `any Error` for a plain `throws`, and `Never` for none.
+    associatedtype _ApplyError: Error = any Error
+    /// The error type that `answer` declares.
+    associatedtype _AnswerError: Error = any Error
+    /// The result type of `apply`, which is `Output`.
+    associatedtype _ApplyResult = Output
+    /// The result type of `answer`, which is `Answer`.
+    associatedtype _AnswerResult = Answer
+
+    /// The method `apply`, with its declared error type.
+    @_documentation(visibility: internal) @_disfavoredOverload
+    mutating func apply(_ command: Command, at entry: EntryPosition) throws(_ApplyError) -> _ApplyResult
+
+    /// The method `answer`, with its declared error type.
+    @_documentation(visibility: internal) @_disfavoredOverload
+    func answer(_ query: Query) throws(_AnswerError) -> _AnswerResult
 
     // MARK: Hooks for speed
 

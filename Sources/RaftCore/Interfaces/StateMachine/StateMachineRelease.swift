@@ -105,6 +105,8 @@ package protocol StateMachineWrapper {
     var release: StateMachineRelease { get }
     /// The wrapped state machine if it keeps its state on disk.
     var wrappedStore: (any StoredStateMachine)? { get }
+    /// The declared errors of the wrapped state machine.
+    var wrappedErrors: DeclaredErrors { get }
     /// Returns this wrapper with a copy of that state machine in its place.
     func wrapping(_ copy: any StoredStateMachine) -> Self
 }

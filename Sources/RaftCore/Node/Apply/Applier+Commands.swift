@@ -146,7 +146,7 @@ extension Applier {
         _ error: any Error, at position: Int, of batch: EntryBatch, _ proposal: Proposal?, of call: CommandInSession?
     ) throws {
         let index = batch.firstIndex + position
-        if let refusal = error as? CommandRefused {
+        if let refusal = try error as? CommandRefused ?? declaredRefusal(error, of: proposal) {
             state.applied = index
             afterCommit { [refusals] in refusals.record(index) }
             if refusal == .heavy, escalate(position, of: batch, proposal, of: call) { return }
@@ -160,6 +160,24 @@ extension Applier {
         }
         throw FailedCommand(
             reason: reason, proposal: proposal, cause: error is UndecodableCommand ? .release : .command)
+    }
+
+    /// Returns the refusal that an error of the declared type stands for; nil for any other error.
+    ///
+    /// Release 0.1.0 halts at such an error, and its operator may then deploy a program that applies the command. A
+    /// member that had refused it would diverge. So entries below feature level 2 still halt (rule C7).
+    /// - Throws: `FailedCommand` for such an entry.
+    private func declaredRefusal(_ error: any Error, of proposal: Proposal?) throws -> CommandRefused? {
+        guard let refusal = declaredErrors.refusal(ofCommand: error) else { return nil }
+        // The replicated state has a key for exactly the commands from that level on (rule C23).
+        guard state.replicated.sessions.randomKey != nil else {
+            let advice =
+                "a declared error is no refusal in an entry from before the upgrade from release 0.1.0 was complete; "
+                + "if your previous program threw `CommandRefused` here, keep doing so"
+            throw FailedCommand(
+                reason: "the state machine failed: \(error) (\(advice))", proposal: proposal, cause: .command)
+        }
+        return refusal
     }
 
     /// Completes a proposal with the output of its command.

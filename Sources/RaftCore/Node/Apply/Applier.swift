@@ -45,6 +45,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     let barrier: StateMachineWork?
     /// The versions of the state machine that this program knows.
     let release: StateMachineRelease
+    let declaredErrors: DeclaredErrors
     let outputs = OutputFeed<Output>()
     let queue = WorkQueue<ApplyRequest>()
     /// The verdict of `state.quickness`, for other threads.
@@ -90,6 +91,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         replayCheck = context.replayCheck
         barrier = gauges.crashes.barrier
         release = StateMachineRelease(of: machine)
+        declaredErrors = machine.declaredErrors
         state = ApplierState(applied: applied, context.options)
         self.machine = machine
         state.ownLibrary = release.library

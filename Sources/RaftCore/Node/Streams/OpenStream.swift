@@ -111,7 +111,7 @@ package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: 
             deliver(.success(part))
             return part.trigger
         } catch {
-            end(RaftError(refusal: error))
+            end(RaftError(refusal: machine.declaredErrors.refusal(ofQuery: error) ?? error))
             return nil
         }
     }

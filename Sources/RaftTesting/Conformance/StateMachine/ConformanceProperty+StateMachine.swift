@@ -1,6 +1,6 @@
 extension ConformanceProperty {
     package static let refusals = ConformanceProperty(
-        "refusals", "Applying a command throws nothing but CommandRefused.", rules: "C7")
+        "refusals", "Applying a command throws nothing but refusals.", rules: "C7")
     package static let commandCodec = ConformanceProperty(
         "command-codec", "A command that is encoded and decoded has the same bytes again, wherever they lie in memory.")
     package static let decoding = ConformanceProperty(

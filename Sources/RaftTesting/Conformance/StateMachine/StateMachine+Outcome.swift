@@ -9,9 +9,16 @@ extension StateMachine {
     mutating func outcome(of command: Command, at entry: EntryPosition) throws -> Outcome {
         do {
             return .success(try apply(command, at: entry))
-        } catch let refusal as CommandRefused {
-            return .failure(refusal)
+        } catch {
+            return .failure(try refusal(for: error))
         }
+    }
+
+    /// Returns an error of `apply` as a refusal (rule C7).
+    /// - Throws: the error itself, if a node would halt.
+    func refusal(for error: any Error) throws -> CommandRefused {
+        guard let refusal = error as? CommandRefused ?? declaredErrors.refusal(ofCommand: error) else { throw error }
+        return refusal
     }
 
     /// Compares outcomes. Outputs that are not `Equatable` are compared by their encodings.

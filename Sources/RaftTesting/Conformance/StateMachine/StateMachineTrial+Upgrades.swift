@@ -146,15 +146,15 @@ extension StateMachine {
     /// Applies an encoded command, and returns the encoded output or the refusal.
     mutating func outcome(
         ofEncoded command: [UInt8], at entry: EntryPosition
-    ) throws -> Result<[UInt8], CommandRefused> {
+    ) throws -> Result<[UInt8], PortableRefusal> {
         var bytes: [UInt8] = []
         do {
             try command.withUnsafeBytes { command in
                 try _apply(encoded: command, at: entry) { output in bytes = (try? Self.encoded(output: output)) ?? [] }
             }
             return .success(bytes)
-        } catch let refusal as CommandRefused {
-            return .failure(refusal)
+        } catch {
+            return .failure(PortableRefusal(try refusal(for: error)))
         }
     }
 }

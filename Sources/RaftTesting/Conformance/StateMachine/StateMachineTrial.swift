@@ -61,7 +61,9 @@ struct StateMachineTrial<Machine: StateMachine> {
         do {
             return try machine.outcome(of: step.command, at: step.entry)
         } catch {
-            throw failure("\(step) threw an error other than CommandRefused: \(error)")
+            throw failure(
+                "\(step) threw an error that halts a node: \(error); to refuse the command, throw CommandRefused, "
+                    + "or declare a Codable error type in the `throws` of `apply`")
         }
     }
 

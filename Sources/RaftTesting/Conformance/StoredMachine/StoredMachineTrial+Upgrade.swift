@@ -112,7 +112,7 @@ extension StoredMachineTrial {
 
 /// An open state machine of any release. It is closed with this object.
 private final class UpgradedMember {
-    typealias Outcome = Result<[UInt8], CommandRefused>
+    typealias Outcome = Result<[UInt8], PortableRefusal>
 
     let name: String
     let directory: String

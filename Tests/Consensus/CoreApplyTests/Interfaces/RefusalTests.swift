@@ -27,6 +27,59 @@ struct RefusalTests {
         }
     }
 
+    /// A state machine that declares its error, and has one seat.
+    private struct Usher: StateMachine, Codable {
+        var guest: String?
+
+        mutating func apply(_ name: String, at entry: EntryPosition) throws(Seat) {
+            if let guest { throw .reserved(by: guest) }
+            guest = name
+        }
+    }
+
+    /// Returns an applier whose seat is taken.
+    private func occupied(atFeatureLevel level: Int) throws -> SessionBench<Usher> {
+        let bench = SessionBench(Usher())
+        var extensions = EntryExtensions()
+        if Versions(machine: 1, features: level).hasRandomKeys {
+            extensions.randomKey = RandomKey { 7 }
+        }
+        bench.append(.noOp, extensions, payload: [])
+        _ = try bench.propose("ada", nil)
+        return bench
+    }
+
+    @Test("A declared error is a refusal from feature level 2 on, also after a snapshot (C7, L13)")
+    func declared() throws {
+        let bench = try occupied(atFeatureLevel: 2)
+        let other = SessionBench(Usher())
+        try other.install(try bench.view(), log: bench.log)
+        for member in [bench, other] {
+            let error = #expect(throws: RaftError.self) { try member.propose("bob", nil)?.get() }
+            #expect(error == RaftError(refusal: CommandRefused(Seat.reserved(by: "ada"))))
+            #expect(member.failures.isEmpty)
+        }
+    }
+
+    @Test("Below that level a declared error halts the state machine, as in release 0.1.0 (C7, L13)")
+    func declaredBeforeUpgrade() throws {
+        let bench = try occupied(atFeatureLevel: 1)
+        let error = #expect(throws: RaftError.self) { try bench.propose("bob", nil)?.get() }
+        #expect(error?.code == .unknown)
+        #expect(bench.failures.first?.hasPrefix("3: the state machine failed: reserved") == true)
+    }
+
+    @Test("A skipped entry stays skipped, although it would now be a refusal (C22)", arguments: [1, 2])
+    func declaredAndSkipped(level: Int) throws {
+        let bench = try occupied(atFeatureLevel: level)
+        var orders = SkipOrders(named: [3])
+        orders.committed.decided = [3]
+        bench.applier.submit(.skips(orders))
+        let error = #expect(throws: RaftError.self) { try bench.propose("bob", nil)?.get() }
+        #expect(error?.message == "an operator has skipped this command, at entry 3")
+        #expect(bench.failures.isEmpty)
+    }
+
     @Test("The caller gets the value only if it asks for its type")
     func types() {
         let error = RaftError(refusal: CommandRefused(Seat.taken))

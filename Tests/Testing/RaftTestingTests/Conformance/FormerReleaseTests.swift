@@ -88,6 +88,59 @@ struct FormerReleaseTests {
         #expect(await broken({ EarlyField() }) { _ in .add(1) } == ["former-snapshots"])
     }
 
+    // MARK: Refusals
+
+    /// An error whose derived description names its own type and that of its field.
+    struct Limit: Error, Codable {
+        enum Kind: Codable { case daily, monthly }
+        var kind = Kind.daily
+        var note = ""
+    }
+
+    /// The copy of `Limit` in the former release.
+    struct FormerLimit: Error, Codable {
+        enum Kind: Codable { case daily, monthly }
+        var kind = Kind.daily
+        var note = ""
+    }
+
+    struct RewordedLimit: Error, Codable, CustomStringConvertible {
+        var kind = Limit.Kind.daily
+        var note = ""
+        var description: String { "the limit is reached" }
+    }
+
+    struct Refusing<Refusal: Error & Codable>: StateMachine {
+        let error: Refusal
+        func apply(_ command: Int, at entry: EntryPosition) throws(Refusal) { throw error }
+    }
+
+    /// A former release that does not declare its error.
+    struct Wrapping: StateMachine {
+        let error: FormerLimit
+        func apply(_ command: Int, at entry: EntryPosition) throws { throw CommandRefused(error) }
+    }
+
+    private func conforms<Refusal>(_ machine: Refusing<Refusal>, after former: some StateMachine) async -> Bool {
+        await StateMachineConformance(options: Self.options, make: { machine }, command: { _ in 1 }, state: { _ in 0 })
+            .upgrading(from: { former }).check(only: ["former-outputs"]).isConforming
+    }
+
+    @Test("A release may have its own copy of an error type, declared or not (C10)", arguments: [0, 2000])
+    func copiedError(bytes: Int) async {
+        let note = String(repeating: "a", count: bytes)
+        let machine = Refusing(error: Limit(note: note))
+        #expect(await conforms(machine, after: Refusing(error: FormerLimit(note: note))))
+        #expect(await conforms(machine, after: Wrapping(error: FormerLimit(note: note))))
+    }
+
+    @Test("It finds a refusal with another value or reason (C10)")
+    func changedError() async {
+        let former = Refusing(error: FormerLimit())
+        #expect(await !conforms(Refusing(error: Limit(kind: .monthly)), after: former))
+        #expect(await !conforms(Refusing(error: RewordedLimit()), after: former))
+    }
+
     // MARK: Releases whose outputs show nothing
 
     enum Careless: CaseIterable {
