@@ -98,10 +98,12 @@ let sources: [Target] = [
         embedding: ["HTTP/page.js", "HTTP/page.css"]
             + ["MessageLog", "MessageFile", "MessageFolder"].map { "Templates/MessageLog/\($0).swift" }),
     pluginPart(
+        "RaftDaemonWebSocket", ["RaftCore", "RaftDaemon", "RaftTransportWebSocket"], in: "Sources/RaftDaemonWebSocket"),
+    pluginPart(
         "RaftdModules",
         [
             "RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQLite", "RaftHrana", "RaftStorageSQLite",
-            "RaftTracingOTLP", "RaftTransportWebSocket",
+            "RaftTracingOTLP", "RaftDaemonWebSocket",
         ],
         in: "Sources/RaftdModules"),
     program("raftd", ["RaftdModules"]),
@@ -178,7 +180,7 @@ let development: [Target] = [
         ], in: "Tools/raft-bench"),
 
     // The code of the README and of the guides.
-    example("CounterExample", ["RaftCore", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Counter"),
+    example("CounterExample", ["RaftDaemon"], in: "Examples/Counter"),
     example("NotesExample", ["RaftGRDB", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Notes"),
     example("CounterDaemon", ["RaftDaemon"], in: "Examples/CounterDaemon"),
     example("StockDaemon", ["RaftDaemon"], in: "Examples/StockDaemon"),
@@ -188,7 +190,7 @@ let development: [Target] = [
     // RaftDaemon only embeds these files, which `raftd new stored-machine` writes.
     exampleModule("MessageLog", ["RaftCore", "RaftFiles"], in: "Sources/RaftDaemon/Templates/MessageLog"),
     exampleModule(
-        "GuideSnippets", tls + ["RaftDaemon", "RaftKeyValue", "RaftSQLite", nioCore, nioPosix],
+        "GuideSnippets", tls + ["RaftDaemon", "RaftDaemonWebSocket", "RaftKeyValue", "RaftSQLite", nioCore, nioPosix],
         in: "Examples/Snippets"),
 
     // Helpers and programs for tests.
@@ -343,7 +345,7 @@ let package = Package(
         // Clients, servers and daemons. A client needs `RaftBackups` to write a backup file.
         .library(name: "RaftClient", targets: ["RaftClient", "RaftBackups"]),
         .library(name: "RaftService", targets: ["RaftService", "RaftBackups", "RaftTransportWebSocket"]),
-        .library(name: "RaftDaemon", targets: ["RaftDaemon"]),
+        .library(name: "RaftDaemon", targets: ["RaftDaemon", "RaftDaemonWebSocket"]),
         .library(name: "RaftdModules", targets: ["RaftdModules"]),
 
         // For tests.

@@ -80,6 +80,7 @@ jobs:
       - name: Run the examples of the README twice, to see that they keep their state
         run: |
           run() { swift run --traits default,SQLite,TLS "$1"; }
+          eval "$(grep '^export COUNTER_' README.md)"
           run CounterExample
           run CounterExample | grep -F 'total 10'
           run NotesExample

@@ -15,12 +15,6 @@
 
 import RaftDaemon
 
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
-
 struct Guests: StateMachine, Codable {
     private var names: [String] = []
 
@@ -44,8 +38,7 @@ struct Guests: StateMachine, Codable {
                 }
             }
         } catch {
-            print("guestbook: \(error)")
-            exit(1)
+            exitProcess(reporting: error)
         }
     }
 }

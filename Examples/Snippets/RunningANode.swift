@@ -6,10 +6,14 @@ private struct Tally: StateMachine, Codable {
     func apply(_ amount: Int, at entry: EntryPosition) -> Int { amount }
 }
 
-private func serve(makeApplication: @escaping @Sendable (EmbeddedNode<Tally>) -> any Service) async throws {
-    try await withRaft(Tally(), settings: .environment(prefix: "TALLY_RAFT")) { node in
-        let application = makeApplication(node)
-        try await ServiceGroup(services: [application], gracefulShutdownSignals: [.sigterm, .sigint]).run()
+private func serve(makeApplication: @escaping @Sendable (EmbeddedNode<Tally>) -> any Service) async {
+    do {
+        try await withRaft(Tally(), settings: .environment(prefix: "TALLY_RAFT")) { node in
+            let application = makeApplication(node)
+            try await ServiceGroup(services: [application], gracefulShutdownSignals: [.sigterm, .sigint]).run()
+        }
+    } catch {
+        exitProcess(reporting: error)
     }
 }
 

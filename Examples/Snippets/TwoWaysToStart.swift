@@ -1,13 +1,17 @@
-import RaftDaemon
+import RaftCore
+import RaftStorageLMDB
+import RaftTransportUnix
 
-// The example of `withRaft` in the README and in the guide "Embedding".
+// The example of `Raft.start` in the guide "Embedding".
 
 private struct Counter: StateMachine, Codable {
     func apply(_ amount: Int, at entry: EntryPosition) -> Int { amount }
 }
 
-private func startFromSettings() async throws {
-    try await withRaft(Counter(), settings: .environment(prefix: "COUNTER")) { node in
-        print(try await node.propose(5))
-    }
+private func startWithModules() async throws {
+    let raft = try await Raft.start(
+        Counter(), as: 1, storage: .lmdb(at: "counter/1"), transport: .unix(listeningOn: "unix:counter/1.sock"))
+    try await raft.bootstrap([1: "unix:counter/1.sock"])
+    print(try await raft.propose(5))
+    await raft.shutdown()
 }

@@ -38,7 +38,7 @@ extension KeyValueStatus {
         let advice = "delete keys, or raise the limit with raftctl store limits --size"
         if isOverLimit {
             return RaftProblem(
-                "the key-value store is full, and refuses puts and new leases", advice: advice, severity: .critical)
+                "the key-value store is full, so puts and new leases fail", advice: advice, severity: .critical)
         }
         // The history does not count, because the store compacts it when it needs the space.
         let present = bytes - historyBytes

@@ -9,7 +9,7 @@ public struct Assessment: Hashable, Codable, Sendable {
     /// Whether all members in any one zone may fail at once while writes continue; nil if no member reports a zone.
     public package(set) var canLoseZone: Bool?
     /// Whether the cluster is writable, all members store and serve, and all voters reach each other.
-    /// It is false while a divergence of states is on record (rule H4).
+    /// It is false while a divergence of states is on record (rule H4), and on a node that compares no states.
     public package(set) var isHealthy = false
     /// The standings of all members, sorted by id; empty without a leader.
     public package(set) var standings: [Standing] = []

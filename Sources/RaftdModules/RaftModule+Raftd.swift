@@ -1,6 +1,7 @@
 import RaftCore
 // One import is enough for a daemon, also if it chooses single modules.
 @_documentation(visibility: internal) @_exported public import RaftDaemon
+@_documentation(visibility: internal) @_exported public import RaftDaemonWebSocket
 @_documentation(visibility: internal) @_exported public import RaftEtcd
 @_documentation(visibility: internal) @_exported public import RaftHrana
 import RaftKeyValue

@@ -1,4 +1,5 @@
 package import RaftMembership
+import Synchronization
 
 extension Raft {
     /// The steps that the node's parts have counted.
@@ -24,6 +25,9 @@ extension Raft {
 
     /// The highest version of the state machine that this program knows.
     package var programVersion: Int { release.version }
+
+    /// Records that a supervisor compares this node's state with those of the other members (rule H2).
+    package func markSupervised() { host.isSupervised.store(true, ordering: .relaxed) }
 
     /// Calls back on the driver's queue; never if the node was shut down.
     package func vitals(completion: @escaping @Sendable (NodeVitals) -> Void) { host.mailbox.post(.vitals(completion)) }

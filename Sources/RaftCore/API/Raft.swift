@@ -108,6 +108,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// A new node belongs to no cluster: call ``bootstrap(_:)``, or have the leader add it with
     /// ``change(_:ifMembershipIs:)``.
     ///
+    /// This is consensus alone, for tests and tools: nothing compares the states of the members, which can diverge
+    /// unnoticed. A server uses `withRaft` of `RaftDaemon`, or passes the node to `RaftService`.
+    ///
     /// - Parameters:
     ///   - machine: the state before any command. Previously committed commands are replayed.
     ///   - id: the node's number in its cluster, starting at 1. Storage of another node is rejected.

@@ -146,9 +146,9 @@ public struct RaftOptions: Hashable, Sendable {
     public var idempotencyKeyTimeout: Duration = .seconds(3600)
     /// The memory limit for idempotency keys, beyond which new keys are rejected as *overloaded*.
     ///
-    /// A key counts with its length and 256 bytes, so the default holds about 110,000. Their encoded outputs may take
-    /// as much again. Beyond that, a retry learns only that its command was applied.
-    public var idempotencyKeyBytes = 32 << 20
+    /// A key counts with its length and 256 bytes, so the default holds about 450,000. Their encoded outputs may take
+    /// as much again. Beyond that, a retry learns only that its command was applied. All callers share this limit.
+    public var idempotencyKeyBytes = 128 << 20
 
     // MARK: Internal sizes. Only tests and the simulator change them.
 

@@ -48,9 +48,8 @@ struct RunCommand: DaemonCommand {
                 let configuration = try options.sources.load(registry)
                 try Self.switchToOwner(of: configuration, registry)
                 return try await run(configuration, in: registry, reloading: options.sources)
-            } catch let error as SettingsError where error.isFileUnavailable {
-                // An agent or a mount may yet provide the file, and systemd does not retry after invalid settings.
-                throw DaemonError(.failed, error.description)
+            } catch {
+                throw ExitStatus.reporting(failureOfNode: error, by: registry.daemon)
             }
         }
         let setup = try DevelopmentSetup(registry)
@@ -68,14 +67,8 @@ struct RunCommand: DaemonCommand {
         banner: String? = nil
     ) async throws {
         let service = ServiceEnvironment(variables: ProcessInfo.processInfo.environment)
-        let node: DaemonNode
-        do {
-            node = try await DaemonNode.start(
-                configuration: configuration, registry: registry, service: service, ownsProcess: true)
-        } catch let error as StorageError where error.code == .foreign {
-            // The settings name another node, cluster or state machine than the data, and no restart changes that.
-            throw DaemonError(.usage, error.message)
-        }
+        let node = try await DaemonNode.start(
+            configuration: configuration, registry: registry, service: service, ownsProcess: true)
         // The signals are trapped before the node reports that it is ready.
         let stop = await UnixSignalsSequence(trapping: [.sigterm, .sigint] + (sources == nil ? [.sighup] : []))
         var services: [any Service] = [TraceLevelSignal(node: node), MemoryTrimming()]

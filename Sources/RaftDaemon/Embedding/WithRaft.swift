@@ -26,7 +26,7 @@ import RaftService
 ///   - body: The program's work. It must return promptly when its task is cancelled.
 /// - Returns: The result of `body`.
 /// - Throws: An error with a one-line description if a setting is invalid, the node cannot start, or it has stopped
-///   after an error; otherwise the error of `body`.
+///   after an error; otherwise the error of `body`. Pass it to ``exitProcess(reporting:)``.
 public func withRaft<Machine: StateMachine, Value: Sendable>(
     _ machine: Machine, settings: RaftSettings, modules: [RaftModule] = [],
     @_inheritActorContext body: sending @escaping @isolated(any) (EmbeddedNode<Machine>) async throws -> Value

@@ -41,7 +41,7 @@ struct GatewayService: Service {
             reason = "\(error)"
         }
         guard Task.isCancelled || Task.isShuttingDownGracefully else {
-            throw DaemonError(.failed, "gateway \(name) failed, and the daemon stops: \(reason)")
+            throw DaemonError(.stopped, "gateway \(name) failed, and the daemon stops: \(reason)")
         }
     }
 

@@ -34,9 +34,10 @@ extension SettingsTable {
                 summary: "How long a stopping node waits for the holder of the write lock, and then to hand over its "
                     + "leadership and vote; 0s for no transfer"),
             SettingKey(
-                "storage.module", .choice(names(.storage)), default: "lmdb", summary: "The storage for the log"),
+                "storage.module", .module(.storage, among: names(.storage)), default: "lmdb",
+                summary: "The storage for the log"),
             SettingKey(
-                "transport.module", .transport(names(.transport)), default: "unix",
+                "transport.module", .module(.transport, among: names(.transport)), default: "unix",
                 summary: "The transport between members"),
             SettingKey(
                 "transport.listen", .addresses, default: [],
@@ -226,7 +227,8 @@ extension SettingsTable {
                 summary: "The file of the flight recorder, best on a file system in memory; if not set, NODE.trace in "
                     + "$RUNTIME_DIRECTORY, or only memory without such a directory"),
             SettingKey(
-                "tracing.spans", .choice(SpanOutput.builtin.keys.sorted() + names(.spanExporter)), default: "auto",
+                "tracing.spans",
+                .module(.spanExporter, among: SpanOutput.builtin.keys.sorted() + names(.spanExporter)), default: "auto",
                 summary: "The destination of spans: auto for the tracing backend of the program, if it has one; "
                     + "otherwise sink for the trace sink, file for tracing.spansFile, or a module such as otlp"),
             SettingKey(
@@ -247,5 +249,6 @@ extension SettingsTable {
             }
         }
         self.init(daemon: daemon, keys, sections: modules.filter { $0.kind == .gateway }.map(\.section))
+        missingModules = KnownModule.all.filter { !names($0.kind).contains($0.name) }
     }
 }

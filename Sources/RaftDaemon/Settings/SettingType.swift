@@ -85,12 +85,16 @@ public struct SettingType: Sendable {
         return type
     }
 
-    /// One of these transports. The name `unix` misleads those who look for TCP.
-    static func transport(_ names: [String]) -> SettingType {
+    /// One of these names of modules of a kind.
+    static func module(_ kind: RaftModule.Kind, among names: [String]) -> SettingType {
         let choice = Self.choice(names)
         return SettingType(.text, accepted: choice.accepted) { text in
             guard let problem = choice.problem(text) else { return nil }
-            guard ["tcp", "tls"].contains(text.lowercased()) else { return problem }
+            if let known = KnownModule.all.first(where: { $0.kind == kind && $0.name == text }) {
+                return "is not a module of this program: \(known.advice)"
+            }
+            // The name `unix` misleads those who look for TCP.
+            guard kind == .transport, ["tcp", "tls"].contains(text.lowercased()) else { return problem }
             return "\(problem), but unix also carries TCP and TLS: keep it, and write addresses as tcp:HOST:PORT"
         }
     }

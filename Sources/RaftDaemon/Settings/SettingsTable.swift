@@ -12,6 +12,8 @@ package struct SettingsTable: Sendable {
     var commandPrefix: String
     /// The keys, in the order in which they are printed.
     package private(set) var keys: [SettingKey]
+    /// The modules of swift-raft that the program lacks.
+    var missingModules: [KnownModule] = []
     private var positions: [String: Int] = [:]
     /// The names of sections, such as `raft`.
     private var sections: Set<String> = []
@@ -63,6 +65,7 @@ package struct SettingsTable: Sendable {
 
     /// Returns an error such as `unknown key raft.heartbeet; did you mean raft.heartbeat?`.
     func problem(aboutUnknown name: String) -> String {
+        if let advice = advice(onAdding: { $0.overlaps(name) }) { return "unknown key \(name); \(advice)" }
         // Do not suggest the section in which the key is already.
         let candidates = keys.map(\.name) + sections.sorted().filter { !name.hasPrefix($0 + ".") }
         if let near = Suggestion.nearest(to: name, among: candidates) {
@@ -73,12 +76,21 @@ package struct SettingsTable: Sendable {
 
     /// Returns an error such as `is not a setting; did you mean RAFTD_RAFT_HEARTBEAT?`.
     func problem(aboutUnknownVariable variable: String) -> String {
+        if let advice = advice(onAdding: { variable.hasPrefix(variablePrefix + Self.capitals($0.section) + "_") }) {
+            return "is not a setting; \(advice)"
+        }
         let candidates = keys.map { environmentVariable(of: $0) }
         if let near = Suggestion.nearest(to: variable, among: candidates) {
             return "is not a setting; did you mean \(near)?"
         }
         return "is not a setting; `\(commandPrefix) plugins --keys` lists the keys, and "
             + "\(variablePrefix)RAFT_HEARTBEAT sets raft.heartbeat"
+    }
+
+    /// Returns how to add the missing modules that a setting is meant for; nil if there is none.
+    private func advice(onAdding isMeant: (KnownModule) -> Bool) -> String? {
+        let lines = missingModules.filter(isMeant).map { "for the \($0.kind) \($0.name), \($0.advice)" }
+        return lines.isEmpty ? nil : lines.joined(separator: "; ")
     }
 
     /// Returns the names in the section of `name`.

@@ -11,7 +11,7 @@ struct NodeProblems {
         var metrics: [StateMachineMetric] = []
         /// The problems that a stored state machine names beside those of its metrics.
         var stored: [RaftProblem] = []
-        /// The problems that the node has with the snapshots and digests of its state machine.
+        /// The problems that the node has with the snapshots, digests and idempotency keys of its state machine.
         var views: [RaftProblem] = []
         var gateways: [RaftProblem] = []
         var memory: [MemoryLimits.Usage] = []
@@ -79,6 +79,26 @@ struct NodeProblems {
             "the last snapshot has failed: \(reason)",
             advice: "remove the cause, or the log grows without limit and backups may fail; then retry on each such "
                 + "node with raftctl --endpoint ADDRESS --no-follow snapshot")
+    }
+
+    /// Returns a problem if idempotency keys take over four fifths of their limit. Only a leader has it, because the
+    /// limits of other members decide nothing (rule W12).
+    static func problem(ofIdempotencyKeys metrics: RaftMetrics) -> RaftProblem? {
+        let used = metrics.idempotencyKeyBytes
+        let limit = metrics.idempotencyKeyLimit
+        guard metrics.status.role == .leader, used >= limit || used > limit - limit / 5 else { return nil }
+        let advice =
+            "raise raft.idempotencyKeyBytes on all nodes, and restart one after the other; or find the caller that "
+            + "sends so many keys. A lower raft.idempotencyKeyTimeout applies only to new keys"
+        guard used < limit else {
+            return RaftProblem(
+                "writes with a new idempotency key fail, because the memory for keys is full", advice: advice,
+                severity: .critical)
+        }
+        return RaftProblem(
+            "the memory for idempotency keys is nearly full: they take \(used * 100 / limit)% of "
+                + Diagnosis.text(bytes: UInt64(limit)),
+            advice: advice)
     }
 
     // MARK: Memory

@@ -92,6 +92,7 @@ package final class SupervisorRunner: Sendable {
             Work(
                 supervisor: Supervisor(of: raft, discovery: discoverer?.options(of: raft)),
                 forecasts: HostForecasts(of: raft)))
+        raft.markSupervised()
         raft.receiveReports { [weak self] sender, bytes in
             self?.update { shared in
                 guard shared.inbox.askers.count + shared.inbox.reports.count < 2 * Membership.maximumMembers else {
@@ -364,6 +365,7 @@ package final class SupervisorRunner: Sendable {
         work.isMeasuring = false
         let views = [
             work.snapshotFailure.map(NodeProblems.problem(ofFailedSnapshot:)), work.supervisor.problemOfDigests,
+            NodeProblems.problem(ofIdempotencyKeys: metrics),
         ]
         let settings = shared.withLock { $0.settingsProblem }.map { [$0] } ?? []
         let sample = NodeProblems.Sample(

@@ -64,6 +64,7 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
         gateway = random.chance(500) ? GatewayPolicy(name: Self.gatewayName) : nil
         host.gateways[Self.gatewayName] = gateway?.isOpen
         lastReports = core.nodes.map { _ in .origin }
+        raft.markSupervised()
         raft.identify(executable: process.executable, hasChanged: process.node.crashes.hasInheritedState)
         post(.hostChanged(host))
         post(.setManagesMembers(true))

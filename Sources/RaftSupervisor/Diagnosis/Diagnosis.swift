@@ -44,7 +44,7 @@ package struct Diagnosis: Sendable {
     }
 
     package private(set) var level = Level.unavailable
-    /// One sentence with the level, and the number of members that the cluster can lose.
+    /// One sentence with the level, the writes that fail, and the number of members that the cluster can lose.
     package private(set) var headline = ""
     /// The number of members that may fail at once, whichever they are, while writes continue; nil if the cluster is
     /// not writable.
@@ -108,8 +108,17 @@ package struct Diagnosis: Sendable {
             count == 0 ? "cannot lose another member" : "can lose \(count) more member\(count == 1 ? "" : "s")"
         let zone = assessment.canLoseZone.map { $0 ? "; it can lose a zone" : "; it cannot lose a zone" } ?? ""
         headline =
-            "cluster \(own.clusterName) is \(level.rawValue): \(splitSummary)node \(leader) leads, and the cluster "
-            + reserve + zone
+            "cluster \(own.clusterName) is \(level.rawValue): \(splitSummary)\(failureSummary)node \(leader) leads, "
+            + "and the cluster \(reserve)\(zone)"
+    }
+
+    /// The part of the headline that says which calls the leader's state rejects; empty if it reports none.
+    ///
+    /// A full state still commits entries, and only rejects them when they are applied. So the assessment, which rests
+    /// on commits, calls such a cluster writable.
+    private var failureSummary: String {
+        let problem = view.leader?.problems.first { $0.source == .stateMachine && $0.severity == .critical }
+        return problem.map { "\($0.message); " } ?? ""
     }
 
     private func row(of record: Membership.Record, _ report: MemberReport?, committed: LogIndex) -> Row {

@@ -11,7 +11,7 @@ let oldSecret = String(repeating: "o", count: 32)
 let newSecret = String(repeating: "n", count: 40)
 
 struct Register: StateMachine, Codable {
-    private var value = 0
+    private(set) var value = 0
 
     mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
         value = command

@@ -9,14 +9,20 @@ struct ReadmeTests {
         try String(contentsOfFile: packageDirectory + "/" + path, encoding: .utf8)
     }
 
+    /// Returns the variables that the README exports for its counter, each as `NAME=VALUE`.
+    private func variables() throws -> [String] {
+        let line = try #require(try text(of: "README.md").firstMatch(of: #/\nexport (COUNTER_.*)/#))
+        return line.1.split(separator: " ").map { String($0) }
+    }
+
     /// Runs an example twice in one new folder, and returns all that it has printed.
-    private func runTwice(_ program: String) async throws -> String {
+    private func runTwice(_ program: String, with variables: [String] = []) async throws -> String {
         let directory = try TemporaryDirectory()
         let output = directory.path + "/output"
         let errors = directory.path + "/errors"
         for _ in 1...2 {
             let process = try ChildProcess(
-                ["env", "-C", directory.path, programPath(program)], output: output, errors: errors)
+                ["env", "-C", directory.path] + variables + [programPath(program)], output: output, errors: errors)
             defer { process.kill() }
             #expect(try await process.waitForExit() == 0, "\(contents(of: errors))")
         }
@@ -35,8 +41,16 @@ struct ReadmeTests {
     @Test("The counter prints what it says, and keeps its state", .slow)
     func counter() async throws {
         let first = "proposed 5: total 5, read back 5"
-        #expect(try text(of: "README.md").contains("`swift run CounterExample` prints `\(first)`"))
-        #expect(try await runTwice("CounterExample") == "\(first)\nproposed 5: total 10, read back 10\n")
+        #expect(try text(of: "README.md").contains("It prints `\(first)`"))
+        let output = try await runTwice("CounterExample", with: variables())
+        #expect(output == "\(first)\nproposed 5: total 10, read back 10\n")
+    }
+
+    @Test("A mistyped setting ends the counter with one line, and the exit code of raftd")
+    func mistypedSetting() async throws {
+        let ran = try await Ran.program("CounterExample", [], environment: ["COUNTER_NODE_DATTA": "counter/1"])
+        #expect(ran.code == 64)
+        #expect(ran.complains(of: "CounterExample: ", "did you mean COUNTER_NODE_DATA?"), "\(ran.error)")
     }
 
     #if SQLite

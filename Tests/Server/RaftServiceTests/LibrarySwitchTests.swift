@@ -157,6 +157,23 @@ struct LibrarySwitchTests {
         await cluster.stop()
     }
 
+    @Test("A refusal during a switch is not final: a retry with the same idempotency key is applied (C17, W12)")
+    func retryWithKey() async throws {
+        let cluster = try await Cluster(size: 1)
+        let command = try Cluster.encoded(2)
+        try await cluster[1].switchLibrary(to: "Digits 2")
+        let error = await #expect(throws: RaftError.self) {
+            try await cluster[1].propose(command, idempotencyKey: "key")
+        }
+        #expect(error?.refusal(as: SwitchingLibrary.self) != nil)
+        try await cluster.start(1, New.self)
+        try await cluster.awaitNewLeader(1)
+        try await cluster[1].wait(for: RaftCondition("version 2") { $0.membership.machineVersion == 2 })
+        _ = try await cluster[1].propose(command, idempotencyKey: "key")
+        await cluster.expect([11, 22], on: 1)
+        await cluster.stop()
+    }
+
     @Test("A switch can be cancelled, and a command that is repeated meanwhile keeps its first outcome (C17, W4)")
     func cancelling() async throws {
         let cluster = try await Cluster(size: 1)

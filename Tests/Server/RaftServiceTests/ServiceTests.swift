@@ -31,6 +31,28 @@ struct ServiceTests {
         for node in nodes.dropFirst() { await node.raft.shutdown() }
     }
 
+    @Test("A node with other members says that it compares no states, until it has a service (H2)", .slow)
+    func bareNodes() async throws {
+        let network = MemoryNetwork()
+        var nodes: [Raft<Tally>] = []
+        for id: NodeID in [1, 2] {
+            let transport = TransportProvider.memory("\(id)", on: network)
+            nodes.append(try await Raft.start(Tally(), as: id, storage: .memory, transport: transport, tracer: .silent))
+        }
+        #expect(await !nodes[0].status().skipsComparisons)
+        try await nodes[0].bootstrap([1: "memory:1", 2: "memory:2"])
+        let service = Running(RaftService(nodes[1]))
+        let isHealthy = RaftCondition("health") { $0.assessment.isHealthy }
+        #expect(try await !nodes[1].wait(for: isHealthy).skipsComparisons)
+
+        let bare = try await nodes[0].wait(for: RaftCondition("a quorum") { $0.assessment.isWritable })
+        #expect(bare.skipsComparisons)
+        #expect(!bare.assessment.isHealthy)
+        #expect(bare.description.hasSuffix(", states are not compared (use withRaft or RaftService)"))
+        await nodes[0].shutdown()
+        try await service.stop()
+    }
+
     @Test("A service that waits for the other members stops when it is asked to", arguments: [false, true])
     func forming(isCancelled: Bool) async throws {
         let node = try await Embedded(1, of: [1, 2], in: directory)

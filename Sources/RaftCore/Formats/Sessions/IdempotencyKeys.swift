@@ -110,6 +110,14 @@ struct IdempotencyKeys: Sendable {
 
     func contains(_ key: IdempotencyKey) -> Bool { attempts[key] != nil }
 
+    /// Returns an estimate of the ``memory`` that an entry with this timestamp would leave. It decides no outcome.
+    ///
+    /// Pulses have no timestamp, so an idle cluster retains expired keys until its next command, which then fits.
+    func memory(at time: UInt64) -> Int {
+        guard time > 0, !isEmpty else { return memory }
+        return memory * (queue.count - position(after: time - 1)) / queue.count
+    }
+
     mutating func add(_ attempt: Attempt) {
         insert(attempt, at: position(after: attempt.expiry))
         changes?.append(.added(attempt))

@@ -21,6 +21,13 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var assessment = Assessment()
     /// Whether this node serves nothing, because its state has diverged from that of the majority (rule H4).
     public var isQuarantined: Bool { membership.audit.isQuarantined(node) }
+    /// Whether nothing compares this node's state with those of the other members, so that they can diverge unnoticed.
+    ///
+    /// That is so for a node from `Raft.start` without `RaftService`, unless it is the only member. Such a node never
+    /// calls its cluster healthy (rule H2).
+    public var skipsComparisons: Bool { isUnsupervised == true }
+    /// True if the node has other members, and no supervisor; else nil, as in the reports of all releases.
+    var isUnsupervised: Bool?
     /// The position of the last snapshot that this node has installed from a leader; nil if there was none.
     package var copiedAt: LogIndex?
     /// A checksum of this node's executable; nil if it is unknown, as without `RaftService`.
@@ -380,7 +387,7 @@ public struct RaftLeadership: Hashable, Sendable {
 
 extension RaftStatus: CustomStringConvertible {
     /// A one-line summary: `node 1 is follower in term 3, leader 2, commit 10, applied 9, last 12, voters 1, 2 (7@2)`.
-    /// A full disk, a halted state machine and the reason why the node has stopped follow at the end.
+    /// Uncompared states, a full disk, a halted state machine and the reason why the node has stopped follow.
     public var description: String {
         let leader = leader.map { "leader \($0.id)" } ?? "no leader"
         let members = membership.isEmpty ? "no members yet" : "\(membership.summary) (\(membershipID))"
@@ -388,6 +395,7 @@ extension RaftStatus: CustomStringConvertible {
         var text =
             "node \(node) is \(role.rawValue) in term \(term), \(leader), commit \(commitIndex), "
             + "applied \(appliedIndex), last \(lastIndex), \(members)\(open)"
+        if skipsComparisons { text += ", states are not compared (use withRaft or RaftService)" }
         if isDiskFull { text += ", disk full" }
         if isLowOnSpace { text += ", low on space" }
         if let halt { text += ", state machine halted before entry \(halt.index)" }

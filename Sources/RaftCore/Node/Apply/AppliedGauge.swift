@@ -5,6 +5,7 @@ import Synchronization
 /// Thread-safe.
 package final class AppliedGauge: Sendable {
     private let sessionCount = Atomic<Int>(0)
+    private let keyMemory = Atomic<Int>(0)
     private let logTime = Atomic<UInt64>(0)
     private let timerDeadline = Atomic<UInt64>(.max)
     private let spare = Atomic<Int>(.max)
@@ -15,6 +16,8 @@ package final class AppliedGauge: Sendable {
 
     /// The number of open client sessions.
     package var sessions: Int { sessionCount.load(ordering: .relaxed) }
+    /// The memory of the idempotency keys at the last applied entry.
+    var keyBytes: Int { keyMemory.load(ordering: .relaxed) }
     /// The log's time at the last applied entry.
     var time: UInt64 { logTime.load(ordering: .relaxed) }
     /// The deadline of the state machine's next timer, in the log's time; the largest number if it has none.
@@ -27,10 +30,11 @@ package final class AppliedGauge: Sendable {
     var report: SpaceReport { spaceReport.withLock { $0 } }
 
     @inline(__always)
-    func show(_ table: SessionTable) { show(sessions: table.count, time: table.time) }
+    func show(_ table: SessionTable) { show(sessions: table.count, keyBytes: table.keys.memory, time: table.time) }
 
-    func show(sessions: Int, time: UInt64) {
+    func show(sessions: Int, keyBytes: Int, time: UInt64) {
         sessionCount.store(sessions, ordering: .relaxed)
+        keyMemory.store(keyBytes, ordering: .relaxed)
         logTime.store(time, ordering: .relaxed)
     }
 

@@ -131,7 +131,9 @@ extension Applier {
     }
 
     func sessionsChanged(_ expired: Int, at index: LogIndex) {
-        gauge.show(sessions: state.replicated.sessions.count, time: state.replicated.sessions.time)
+        gauge.show(
+            sessions: state.replicated.sessions.count, keyBytes: state.replicated.sessions.keys.memory,
+            time: state.replicated.sessions.time)
         guard expired > 0 else { return }
         tracer.info(
             .sessionExpired, "\(expired) client sessions expired at entry \(index)",

@@ -196,7 +196,9 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         if case .measure(let measurement) = request {
             let hasState = state.waitsFor != .restoration && !isUnconfirmed
             measurement.wasReached.store(true, ordering: .relaxed)
-            return measurement.end(with: hasState && state.condition == .working ? machine.metrics : [])
+            guard hasState, state.condition == .working else { return measurement.end(with: []) }
+            let keyBytes = state.sessions.keys.memory(at: measurement.logTime)
+            return measurement.end(with: machine.metrics, keyBytes: keyBytes)
         }
         if case .freeSpace(let term, let propose) = request { return freeSpace(in: term, propose) }
         if case .measureDisk = request {

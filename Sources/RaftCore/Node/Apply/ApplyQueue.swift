@@ -152,8 +152,9 @@ final class ApplyQueue {
         _ metrics: RaftMetrics, _ engine: inout RaftEngine, on host: NodeHost,
         completion: @escaping @Sendable (RaftMetrics) -> Void
     ) {
-        guard hasMetrics, oldestMeasurement?.isOverdue != true else { return completion(metrics) }
-        let request = MetricsRequest(metrics, completion)
+        let needsApplier = hasMetrics || metrics.idempotencyKeyBytes > 0
+        guard needsApplier, oldestMeasurement?.isOverdue != true else { return completion(metrics) }
+        let request = MetricsRequest(metrics, logTime: engine.logTime(at: host.environment.now()), completion)
         if oldestMeasurement?.wasReached.load(ordering: .relaxed) != false { oldestMeasurement = request }
         submit(.measure(request), &engine)
         guard !isInline else { return }

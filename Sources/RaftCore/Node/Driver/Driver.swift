@@ -133,6 +133,8 @@ package final class Driver: Job, @unchecked Sendable {
     func metrics(at now: Instant) -> RaftMetrics {
         var metrics = observer.metrics(engine, load, at: now)
         metrics.stateDiverged = isDiverged || applyQueue.refusals.difference != nil
+        metrics.idempotencyKeyBytes = applyQueue.gauge.keyBytes
+        metrics.idempotencyKeyLimit = engine.options.options.idempotencyKeyBytes
         return metrics
     }
 

@@ -1,5 +1,6 @@
 package import RaftMembership
 import RaftTracing
+import Synchronization
 
 /// The driver's interface to the outside world: the node's name, clock, storage and transport, and what it knows about
 /// its peers.
@@ -15,6 +16,8 @@ package final class NodeHost: @unchecked Sendable {
     let storage: StorageAccess
     let mailbox: Mailbox
     let liveness: LivenessCounters
+    /// Whether a supervisor runs beside the node. Any thread may set it.
+    let isSupervised = Atomic(false)
     /// The current run of this node, and what it knows of its peers (rule M10).
     private let runs: PeerRuns
     @exclusivity(unchecked) private(set) var directory: PeerDirectory

@@ -242,6 +242,11 @@ package final class Observer: @unchecked Sendable {
         var status = RaftStatus(engine, host, load: load, latencies: latencies.values, failure: failure, at: now)
         status.standing = standing
         status.assessment = assessment
+        if status.membership.members.count > 1, !host.isSupervised.load(ordering: .relaxed) {
+            // Nothing would ever record a divergence, so the lack of one proves nothing (H2).
+            status.isUnsupervised = true
+            status.assessment.isHealthy = false
+        }
         status.executable = probation.executable
         status.probationFrom = probation.start
         status.isUnlinked = isUnlinked ? true : nil

@@ -20,6 +20,10 @@ public struct RaftMetrics: Hashable, Sendable {
     public var entriesApplied: UInt64 = 0
     /// The streams that are open on this node, of its own program and of clients.
     public var openStreams = 0
+    /// The memory of the unexpired idempotency keys, as their limit counts it (rule W12).
+    public var idempotencyKeyBytes = 0
+    /// This node's ``RaftOptions/idempotencyKeyBytes``, which applies while it leads.
+    public var idempotencyKeyLimit = 0
     /// Whether the last `raftctl verify` found that this node's state has diverged from the majority's, or found
     /// different states and no majority (rule C16). Also true if this node and another one have not refused the same
     /// commands.

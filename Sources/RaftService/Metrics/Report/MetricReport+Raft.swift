@@ -62,6 +62,8 @@ extension MetricReport {
         add(.queueDepth, UInt64(lock.map { $0.waitingRequests + $0.waitingCommands } ?? 0), labels: "write_lock")
         add(.writeLockHeld, seconds: (lock?.heldFor ?? .zero) / .seconds(1))
         add(.openSessions, UInt64(status.openSessions))
+        add(.idempotencyKeys, UInt64(metrics.idempotencyKeyBytes))
+        add(.idempotencyKeyLimit, UInt64(metrics.idempotencyKeyLimit))
     }
 
     private mutating func addPeers(_ metrics: RaftMetrics) {

@@ -64,6 +64,12 @@ extension Metric {
         "raft_write_lock_held_seconds", .gauge, in: "seconds",
         meaning: "Time for which the holder of this leader's write lock has blocked commands; 0 while it is free")
     static let openSessions = Metric("raft_client_sessions", .gauge, in: "sessions", meaning: "Open client sessions")
+    static let idempotencyKeys = Metric(
+        "raft_idempotency_keys_bytes", .gauge, in: "bytes",
+        meaning: "Memory of the unexpired idempotency keys, as their limit counts it")
+    static let idempotencyKeyLimit = Metric(
+        "raft_idempotency_keys_limit_bytes", .gauge, in: "bytes",
+        meaning: "Memory of idempotency keys at which writes with a new key fail; the value of the leader applies")
     static let openStreams = Metric(
         "raft_streams", .gauge, in: "streams", meaning: "Streams that are open on this node, such as watches")
 

@@ -5,6 +5,8 @@ package struct DaemonError: Error, Hashable, Sendable, CustomStringConvertible {
         case usage
         /// The command is not possible now, needs a confirmation, or has failed.
         case failed
+        /// The node has run, and a part of it has failed.
+        case stopped
     }
 
     package let kind: Kind

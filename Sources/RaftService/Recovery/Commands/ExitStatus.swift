@@ -5,7 +5,7 @@ import RaftPlatform
 /// The exit codes of a daemon, and of the recovery commands in any program.
 package enum ExitStatus {
     /// The command failed, for example because of a locked directory, an occupied address or a corrupt file.
-    static let failed = ExitCode(1)
+    package static let failed = ExitCode(1)
     /// The command line or the configuration is wrong.
     package static let usage = ExitCode(64)
     /// The data is missing, outdated or a copy, and no other member can help (rule M10).

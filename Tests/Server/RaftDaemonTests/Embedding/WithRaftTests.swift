@@ -1,3 +1,4 @@
+import ArgumentParser
 import FoundationEssentials
 import Glibc
 import Logging
@@ -147,6 +148,7 @@ struct WithRaftTests {
             }
         }
         #expect(error?.message.contains("was removed or replaced") == true)
+        #expect(error.map { exitCode(for: $0) } == 70)
     }
 
     @Test("A gateway that fails cancels the body")
@@ -160,6 +162,7 @@ struct WithRaftTests {
             ) { _ in await Self.waitForCancellation() }
         }
         #expect(error?.description.hasPrefix("gateway broken failed") == true)
+        #expect(error.map { exitCode(for: $0) } == 70)
     }
 
     @Test("A halted state machine fails the readiness probe, and does not cancel the body (C11)")
@@ -282,6 +285,7 @@ struct WithRaftTests {
             ) { _ -> Void in Issue.record("the body ran") }
         }
         #expect(error?.description.hasPrefix(message) == true, "\(error?.description ?? "")")
+        #expect(error.map { exitCode(for: $0) } == 64)
     }
 
     @Test("A reload reads the file again, and a mistake in it changes nothing")
@@ -310,6 +314,39 @@ struct WithRaftTests {
     #endif
 
     // MARK: The process
+
+    /// Returns the code with which `exitProcess` would exit.
+    private func exitCode(for error: any Error) -> Int32 {
+        ExitStatus.reporting(failureOfNode: error, by: "test").rawValue
+    }
+
+    /// Returns the exit code of a program whose node gets these settings.
+    private func exitCode(with settings: RaftSettings) async -> Int32 {
+        do {
+            try await withNode(settings) { _ in }
+            return 0
+        } catch {
+            return exitCode(for: error)
+        }
+    }
+
+    @Test("Only failures that no restart can repair have the exit codes 64 and 65 (M10)", .slow)
+    func exitCodes() async throws {
+        let whileLocked = try await withNode { node in
+            _ = try await node.propose(1)
+            return await exitCode(with: settings())
+        }
+        #expect(whileLocked == 1)
+        #expect(exitCode(for: Mistake()) == 1)
+        #expect(await exitCode(with: settings(1, of: 1, ["cluster": "other"])) == 64)
+
+        // The only voter gets an older copy of its data.
+        try FileManager.default.copyItem(atPath: directory.path + "/1", toPath: directory.path + "/old")
+        _ = try await withNode { try await $0.propose(1) }
+        try FileManager.default.removeItem(atPath: directory.path + "/1")
+        try FileManager.default.moveItem(atPath: directory.path + "/old", toPath: directory.path + "/1")
+        #expect(await exitCode(with: settings()) == 65)
+    }
 
     @Test("The node notifies systemd unless that is turned off", arguments: [true, false])
     func systemd(isOn: Bool) async throws {

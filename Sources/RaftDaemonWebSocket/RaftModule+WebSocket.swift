@@ -4,6 +4,8 @@ import RaftTransportWebSocket
 
 extension RaftModule {
     /// The transport `websocket`, for members behind an HTTP proxy. Addresses with `wss://` need the trait `TLS`.
+    ///
+    /// Pass it to `withRaft` as `modules: [.webSocket]`. The product `RaftDaemon` includes this Swift module.
     public static var webSocket: RaftModule {
         let settings = [
             SettingKey(
