@@ -53,7 +53,7 @@ let yams = Target.Dependency.product(name: "Yams", package: "Yams")
 let sources: [Target] = [
     // Consensus.
     module("RaftMembership"),
-    module("RaftCoding"),
+    module("RaftCoding", ["RaftPlatform"]),
     module("RaftCore", ["RaftMembership", "RaftCoding", "RaftTracing", deque, lifecycle], c: "CRaftChecksum"),
     .target(name: "CRaftChecksum", path: "Sources/RaftCore/CRaftChecksum"),
 
@@ -288,7 +288,7 @@ let development: [Target] = [
         name: "GuideTests",
         dependencies: [
             "HTTPService", "FileStorage", "StockDaemon", "RaftKeyValue", "RaftSimulation", "RaftCrashRecorder",
-            "TestHelpers",
+            "TestHelpers", .product(name: "HeapModule", package: "swift-collections"),
         ],
         path: "Tests/Examples/GuideTests", packageAccess: false),
     tests(

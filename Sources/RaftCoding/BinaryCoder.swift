@@ -61,11 +61,7 @@ public enum BinaryCoder {
     @inline(__always)
     static func append<Value: Encodable>(_ value: Value, to bytes: inout [UInt8], state: StateCoding?) throws {
         if try DirectPath.write(value, to: &bytes) { return }
-        do {
-            try BinaryEncodingContext.append(value, to: &bytes, state: state)
-        } catch let error as EncodingError {
-            throw BinaryCodingError(error)
-        }
+        try BinaryEncodingContext.withBytes(of: value, state: state) { bytes.append(raw: $0) }
     }
 
     /// Decodes a value from `bytes`, which must contain nothing else.

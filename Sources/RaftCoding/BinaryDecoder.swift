@@ -28,7 +28,7 @@ final class BinaryDecodingContext {
 
     /// Decodes the value at `offset`, of which other types may still read the rest.
     func decodePart<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
-        try state?.recordStep()
+        try state?.recordStep(at: offset)
         return try DirectPath.read(type, from: source, at: offset) {
             try decodeIndirectly(type, at: offset, depth: depth)
         }
@@ -40,6 +40,11 @@ final class BinaryDecodingContext {
         if tag == BinaryTag.bytes, FoundationData.isData(type) {
             return try FoundationData.read(type, from: source, at: offset)
         }
+        if tag == BinaryTag.text, FoundationUUID.isUUID(type),
+            let memory = try FoundationUUID.read(from: source, at: offset)
+        {
+            return unsafeBitCast(memory, to: type)
+        }
         if tag == BinaryTag.some { return try decodeNestedOptional(type, at: offset, depth: depth) }
         if tag == BinaryTag.fields {
             let traits = TypeTraits.of(type)
@@ -47,6 +52,14 @@ final class BinaryDecodingContext {
             if let dictionary = traits.decodedFromFields {
                 let fields = try FieldsDecoder(BinaryDecoder(context: self, offset: offset, depth: depth + 1))
                 return try dictionary.decodeFields(fields, as: type)
+            }
+        }
+        if tag == BinaryTag.sequence, state != nil, let dictionary = TypeTraits.of(type).decodedFromEntries {
+            let decoder = BinaryDecoder(context: self, offset: offset, depth: depth + 1)
+            let container = try BinaryUnkeyedDecodingContainer(decoder)
+            // Otherwise the standard library reports the error.
+            if let count = container.count, count.isMultiple(of: 2) {
+                return try dictionary.decodeEntries(count / 2, from: container, as: type)
             }
         }
         return try initialise(type, at: offset, depth: depth)

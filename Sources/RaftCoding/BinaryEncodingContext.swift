@@ -43,14 +43,26 @@ final class BinaryEncodingContext {
 
     // MARK: Whole values
 
-    /// Appends `value` to `bytes` in a context of its own. If this throws, nothing is appended.
-    static func append<Value: Encodable>(_ value: Value, to bytes: inout [UInt8], state: StateCoding?) throws {
+    /// Encodes `value` in a context of its own, and lends its bytes to `body`. It must not have a direct path.
+    @inline(__always)
+    static func withBytes<Value: Encodable, Result>(
+        of value: Value, state: StateCoding?, _ body: (UnsafeRawBufferPointer) throws -> Result
+    ) throws -> Result {
         let context = BinaryEncodingContext(depth: 0, state: state)
+        try context.encodeOutermost(value)
+        defer { withExtendedLifetime(context) {} }
+        return try body(context.bytes.source.buffer)
+    }
+
+    private func encodeOutermost<Value: Encodable>(_ value: Value) throws {
         let traits = TypeTraits.of(Value.self)
-        try context.fill(with: value, traits)
-        try context.finish()
-        try context.adjust(value, traits, at: 0)
-        withExtendedLifetime(context) { bytes.append(raw: context.bytes.source.buffer) }
+        do {
+            try fill(with: value, traits)
+        } catch let error as EncodingError {
+            throw BinaryCodingError(error)
+        }
+        try finish()
+        try adjust(value, traits, at: 0)
     }
 
     /// Appends `value`. If this throws, nothing is appended.
@@ -96,6 +108,9 @@ final class BinaryEncodingContext {
             open(.sequence, at: level)
             try value.encodeEntries(into: self)
             try sort(.entries(valuesPerEntry: valuesPerEntry))
+        } else if traits.isUUID {
+            open(.single, at: level)
+            try element(at: level) { FoundationUUID.append(value, to: &bytes) }
         } else if let data = FoundationData.bytes(of: value) {
             open(.single, at: level)
             try element(at: level) { try data.append(to: &bytes) }

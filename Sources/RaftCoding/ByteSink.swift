@@ -1,3 +1,5 @@
+import RaftPlatform
+
 /// A destination of encoded bytes.
 protocol ByteSink: ~Copyable {
     mutating func append(raw: UnsafeRawBufferPointer)
@@ -40,11 +42,11 @@ extension [UInt8]: ByteSink {
 
 /// The bytes of an encoding. An array would check its uniqueness at each append, which costs more than the append.
 struct EncodingBuffer: ByteSink, ~Copyable {
-    private var memory = UnsafeMutableRawBufferPointer.allocate(byteCount: 128, alignment: 1)
+    private var memory = Self.reallocate(nil, capacity: 128)
     /// The number of bytes in use, which is at most `memory.count`.
     private(set) var count = 0
 
-    deinit { memory.deallocate() }
+    deinit { free(memory.baseAddress) }
 
     /// The bytes in use, valid until the next change of their number.
     var raw: UnsafeMutableRawBufferPointer { UnsafeMutableRawBufferPointer(start: memory.baseAddress, count: count) }
@@ -75,14 +77,14 @@ struct EncodingBuffer: ByteSink, ~Copyable {
 
     @inline(__always)
     private mutating func reserve(_ extra: Int) {
-        if extra > memory.count &- count { grow(to: max(count + extra, 2 * memory.count)) }
+        guard extra > memory.count &- count else { return }
+        memory = Self.reallocate(memory.baseAddress, capacity: max(count + extra, 2 * memory.count))
     }
 
+    /// Enlarges a block. The C library remaps the pages of a large one, so a state is never in memory twice.
     @inline(never)
-    private mutating func grow(to capacity: Int) {
-        let larger = UnsafeMutableRawBufferPointer.allocate(byteCount: capacity, alignment: 1)
-        larger.copyMemory(from: UnsafeRawBufferPointer(raw))
-        memory.deallocate()
-        memory = larger
+    private static func reallocate(_ block: UnsafeMutableRawPointer?, capacity: Int) -> UnsafeMutableRawBufferPointer {
+        guard let start = realloc(block, capacity) else { fatalError("cannot allocate \(capacity) bytes") }
+        return UnsafeMutableRawBufferPointer(start: start, count: capacity)
     }
 }

@@ -60,7 +60,7 @@ extension FieldChange {
         in value: some Encodable, onProgress: @escaping () throws -> Void
     ) throws -> [String] {
         let found = Collector()
-        try $collector.withValue(found) { _ = try BinaryCoder.encodeState(value, onProgress: onProgress) }
+        try $collector.withValue(found) { try BinaryCoder.withEncodedState(value, onProgress: onProgress) { _ in } }
         let dropped = found.changes.withLock { $0 }.values.joined().filter { $0.newName == nil }
         return dropped.map { $0.path.joined(separator: ".") }.sorted()
     }
@@ -72,11 +72,21 @@ extension BinarySource {
 
     /// Returns a copy of the value at `offset` in which these changes are applied.
     func translate(at offset: Int, to naming: Naming, _ changes: [FieldChange]) throws(BinaryCodingError) -> [UInt8] {
+        var bytes: [UInt8] = []
+        // The value may be a whole state, so leave space for longer names, or the array would grow by a second copy.
+        bytes.reserveCapacity(2 * (try end(ofValueAt: offset, limit: buffer.count) - offset))
+        try appendTranslation(at: offset, to: naming, changes: changes, into: &bytes)
+        return bytes
+    }
+
+    private func appendTranslation(
+        at offset: Int, to naming: Naming, changes: [FieldChange], into bytes: inout [UInt8]
+    ) throws(BinaryCodingError) {
         guard !changes.isEmpty, try byte(at: offset) == BinaryTag.fields else {
-            return [UInt8](slice(offset..<(try end(ofValueAt: offset, limit: buffer.count))))
+            return bytes.append(raw: slice(offset..<(try end(ofValueAt: offset, limit: buffer.count))))
         }
         let own = changes.filter { $0.path.count == 1 }
-        var translated: [(name: Substring, value: [UInt8])] = []
+        var translated: [(name: Substring, offset: Int, changes: [FieldChange])] = []
         for field in try FieldIndex(sorted: try contents(of: BinaryTag.fields, at: offset), of: self) {
             let found = try text(in: field)[...]
             let renamed = own.first { $0.newName == found }
@@ -90,19 +100,22 @@ extension BinarySource {
             guard let name = naming == .stored || change == nil ? stored : change?.newName else { continue }
             let inner = changes.filter { $0.path.count > 1 && $0.path.first == stored }
                 .map { FieldChange(path: $0.path.dropFirst(), newName: $0.newName) }
-            translated.append((name, try translate(at: field.upperBound, to: naming, inner)))
+            translated.append((name, field.upperBound, inner))
         }
         translated.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
         for (field, next) in zip(translated, translated.dropFirst()) where field.name.utf8.elementsEqual(next.name.utf8)
         {
             throw .misuse("has the field \"\(field.name)\" twice, under its former and its new name")
         }
-        var contents: [UInt8] = []
+        bytes.append(tag: BinaryTag.fields, UInt32(0))
+        let start = bytes.count
         for field in translated {
-            try contents.append(lengthAndTextOf: String(field.name))
-            contents += field.value
+            try bytes.append(lengthAndTextOf: String(field.name))
+            try appendTranslation(at: field.offset, to: naming, changes: field.changes, into: &bytes)
         }
-        guard let length = UInt32(exactly: contents.count) else { throw .tooLarge }
-        return [BinaryTag.fields] + withUnsafeBytes(of: length.littleEndian, Array.init) + contents
+        guard let length = UInt32(exactly: bytes.count - start) else { throw .tooLarge }
+        bytes.withUnsafeMutableBytes {
+            $0.storeBytes(of: length.littleEndian, toByteOffset: start - 4, as: UInt32.self)
+        }
     }
 }

@@ -13,6 +13,9 @@ struct TypeTraits {
     let encodedAsFields: (any FieldsEncodable.Type)?
     /// The type, if it is a dictionary that is decoded from such fields.
     let decodedFromFields: (any FieldsDecodable.Type)?
+    /// The type, if it is a dictionary that is decoded from alternating keys and values.
+    let decodedFromEntries: (any EntriesDecodable.Type)?
+    let isUUID: Bool
 
     @inline(__always)
     static func of(_ type: Any.Type) -> TypeTraits { cache.value(for: type) { TypeTraits(type) } }
@@ -24,6 +27,8 @@ struct TypeTraits {
         valuesPerTreeEntry = HashTree.valuesPerEntry(of: type)
         encodedAsFields = type as? any FieldsEncodable.Type
         decodedFromFields = type as? any FieldsDecodable.Type
+        decodedFromEntries = (type as? any EntriesDecodable.Type).flatMap { $0.isKeyed ? nil : $0 }
+        isUUID = FoundationUUID.isUUID(type)
     }
 }
 
@@ -76,16 +81,46 @@ extension Set: HashOrdered where Element: Encodable {
 }
 
 extension Dictionary: HashOrdered where Key: Encodable, Value: Encodable {
-    /// The format that the standard library uses: fields for these kinds of key, else alternating keys and values.
-    var valuesPerEntry: Int? {
-        Key.self == String.self || Key.self == Int.self || Key.self is any CodingKeyRepresentable.Type ? nil : 2
-    }
+    var valuesPerEntry: Int? { Self.isKeyed ? nil : 2 }
 
     func encodeEntries(into context: BinaryEncodingContext) throws {
         for (key, value) in self {
             try context.encode(key)
             try context.encode(value)
         }
+    }
+}
+
+extension Dictionary {
+    /// Whether the standard library codes the entries as fields, and not as alternating keys and values.
+    static var isKeyed: Bool {
+        Key.self == String.self || Key.self == Int.self || Key.self is any CodingKeyRepresentable.Type
+    }
+}
+
+/// A dictionary that is decoded with its final capacity. The standard library grows it step by step, which hashes each
+/// key twice, and needs half as much memory again.
+protocol EntriesDecodable {
+    static var isKeyed: Bool { get }
+
+    /// Decodes `count` pairs of a key and a value.
+    /// - Precondition: `type` is this type.
+    static func decodeEntries<Whole>(
+        _ count: Int, from container: BinaryUnkeyedDecodingContainer, as type: Whole.Type
+    ) throws -> Whole
+}
+
+extension Dictionary: EntriesDecodable where Key: Decodable, Value: Decodable {
+    static func decodeEntries<Whole>(
+        _ count: Int, from container: BinaryUnkeyedDecodingContainer, as type: Whole.Type
+    ) throws -> Whole {
+        var container = container
+        var dictionary = Self(minimumCapacity: count)
+        for _ in 0..<count {
+            let key = try container.decode(Key.self)
+            dictionary.updateValue(try container.decode(Value.self), forKey: key)
+        }
+        return unsafeBitCast(dictionary, to: type)
     }
 }
 

@@ -85,7 +85,10 @@ extension Raft {
     ///
     /// Call it before the ``transferLeadership(to:)`` that precedes ``shutdown()``. Leadership can then return to this
     /// node after its restart, if it has the highest priority. The call cannot be undone.
-    public func announceShutdown() { host.mailbox.post(.condition { $0.fitness.isStopping = true }) }
+    public func announceShutdown() {
+        shutdownClock.beginStop()
+        host.mailbox.post(.condition { $0.fitness.isStopping = true })
+    }
 
     /// Gives up leadership: transfers it to the best voter, or steps down if none takes over in time.
     ///

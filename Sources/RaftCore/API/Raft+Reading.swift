@@ -25,6 +25,9 @@ extension Raft {
     /// The closure gets a copy of the state machine. For a ``StoredStateMachine`` it gets a reader instead, on a thread
     /// that may block unless the state machine has a ``StoredStateMachine/copy()``.
     ///
+    /// Commands wait about a millisecond for the closure. If it takes longer, or returns a collection of the state,
+    /// the next command that changes this collection copies it (rule P14).
+    ///
     /// ```swift
     /// let total = try await raft.read { $0.total }
     /// ```
@@ -50,10 +53,11 @@ extension Raft {
     ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
         guard let store, !readsCopies else {
             // The closure runs between two batches.
-            let (machine, outputs) = try await withMachine(.linearizable) {
-                ($0, self.outputs.dropping(through: self.driver.applyQueue.applier.appliedIndex))
+            let (state, outputs) = try await withMachine(.linearizable) { machine, borrowers in
+                let outputs = self.outputs.dropping(through: self.driver.applyQueue.applier.appliedIndex)
+                return (BorrowedState(machine, among: borrowers), outputs)
             }
-            return (try read(machine) {}, outputs)
+            return (try state.use { try read($0) {} }, outputs)
         }
         return try await outputs.after {
             try await use(.linearizable) { machine in try store.read { try read(machine, $0) } }.get()
@@ -66,25 +70,29 @@ extension Raft {
     ) async throws(RaftError) -> Result<Value, any Error> {
         guard readsCopies else {
             return try await QueryCancellation.followingTask { cancellation throws(RaftError) in
-                try await withMachine(guarantee) { machine in Result { try cancellation.run { try body(machine) } } }
+                try await withMachine(guarantee) { machine, _ in
+                    Result { try cancellation.run { try body(machine) } }
+                }
             }
         }
-        let machine = try await withMachine(guarantee) { $0 }
-        return Result { try body(machine) }
+        let state = try await withMachine(guarantee) { BorrowedState($0, among: $1) }
+        return Result { try state.use(body) }
     }
 
     private func withMachine<Value: Sendable>(
-        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine) -> Value
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine, Borrowers?) -> Value
     ) async throws(RaftError) -> Value {
         try await traced(.read) { trace throws(RaftError) in
             while true {
                 do throws(RaftError) {
                     return try await CancellableCall<Value>.run(ifCancelled: .cancelledWait) { call in
-                        read(guarantee, trace: trace, by: .task) { result in
+                        let read = CallbackRead<Machine>(kind: guarantee.kind, trace: trace, mayAskLeader: true) {
+                            result, _, borrowers in
                             // Nobody would get the result, and a reader's thread is scarce.
                             guard !call.isCancelled else { return call.complete(with: .failure(.cancelledWait)) }
-                            call.complete(with: result.map(body))
+                            call.complete(with: result.map { body($0, borrowers) })
                         }
+                        mailbox.post(read: read, by: .task)
                     }
                 } catch {
                     try await waitForFormation(after: error)
@@ -98,11 +106,11 @@ extension Raft {
     /// - Parameter trace: The trace context of the caller.
     package func read(
         _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil, client: ReaderPool.Client = nil,
-        by caller: Caller = .other, completion: @escaping @Sendable (Result<Machine, RaftError>) -> Void
+        completion: @escaping @Sendable (Result<Machine, RaftError>) -> Void
     ) {
         let read = CallbackRead(guarantee.kind, trace: trace, mayAskLeader: true, completion: completion)
         read.client = client
-        mailbox.post(read: read, by: caller)
+        mailbox.post(read: read)
     }
 
     /// Reads, and also tells the callback why the state is recent enough.

@@ -48,6 +48,7 @@ extension Raft {
     /// Grants the write lock to no further caller, because the node is about to stop (rule P11).
     /// - Parameter completion: Runs once the present holder has released or lost the lock. It must not block.
     package func closeWriteLock(completion: @escaping @Sendable () -> Void) {
+        shutdownClock.beginStop()
         host.mailbox.post(.writeLock(.close(completion)))
     }
 

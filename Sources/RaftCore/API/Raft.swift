@@ -45,6 +45,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
     let bootstrapDelay: Duration
     /// Returns the problems of an on-disk state. Any thread may call it.
     package let machineProblems: @Sendable () -> [RaftProblem]
+    private let replayCheck: ReplayCheck?
+    let shutdownClock: ShutdownClock
     private let termination: Termination
     private let isShuttingDown = Atomic<Bool>(false)
     /// The completion of the first call of ``shutdown()``.
@@ -82,6 +84,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
         window = SubmissionWindow(startup.options, before: mailbox, isSerial: release.hasHeavyCommands)
         store = opened.store
         crashes = opened.guards.crashes
+        replayCheck = opened.guards.replayCheck
+        shutdownClock = opened.guards.replayCheck?.shutdown ?? ShutdownClock(clock: environment.readClock)
         options = startup.options.options
         maximumCommandBytes = startup.options.maximumCommandBytes
         self.release = release
@@ -268,8 +272,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
 
     /// Shuts the node down: pending calls fail as rejected or unknown, and connections and files are closed.
     ///
-    /// Takes a few seconds at most, even if a disk hangs (rule D5). Further calls wait for the first one to complete.
-    /// It also works in a task that is cancelled.
+    /// Takes a few seconds at most, even if a disk hangs (rule D5). Only the checkpoint of a large state in memory may
+    /// take longer: until 25 seconds after this call, or after ``announceShutdown()`` (rule C20). Further calls wait
+    /// for the first one to complete. It also works in a task that is cancelled.
     public func shutdown() async {
         guard !isShuttingDown.exchange(true, ordering: .relaxed) else {
             _ = await shutdownEnd.wait()
@@ -277,11 +282,20 @@ public final class Raft<Machine: StateMachine>: Sendable {
         }
         defer { shutdownEnd.end(nil) }
         tracer.notice(.nodeStopping, "node \(host.node) stops")
+        shutdownClock.beginStop()
+        let start = host.environment.now()
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            let once = Once { continuation.resume() }
-            host.environment.driverQueue.schedule(
-                ClosureJob { once.call() }, at: host.environment.now() + 5_000_000_000)
-            driver.requestStop { once.call() }
+            let timeout = MovableTimeout(in: host.environment) { [shutdownClock] in
+                shutdownClock.deadline(ofShutdownAt: start)
+            } expire: { [replayCheck] in
+                replayCheck?.shutdownTimedOut()
+                continuation.resume()
+            }
+            driver.requestStop {
+                if timeout.cancel() {
+                    continuation.resume()
+                }
+            }
         }
         await host.transport.shutdown()
         driver.stopQueues()

@@ -37,6 +37,9 @@ struct WorkQueue<Item: Sendable>: ~Copyable, Sendable {
         }
     }
 
+    /// Queues drained items again, before all others. The job remains scheduled.
+    func putBack(_ items: [Item]) { state.withLock { $0.items = items + $0.items } }
+
     /// Removes and returns all waiting items if each satisfies `condition`. The job remains scheduled in either case.
     func drain(ifAll condition: (Item) -> Bool) -> [Item]? {
         state.withLock { $0.items.allSatisfy(condition) ? exchange(&$0.items, with: []) : nil }

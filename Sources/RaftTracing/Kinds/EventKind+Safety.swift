@@ -56,6 +56,18 @@ extension EventKind {
             "The process crashed while it applied this entry. After 3 such crashes, the state machine halts.")
     }
 
+    @inlinable package static var replayCheckpoint: EventKind {
+        EventKind(
+            "raft.replay.checkpoint", id: "a5b5c413b637443dbfeb57231a32321f", level: .info, fields: "index",
+            "A stopping node writes the checkpoint with which another release verifies its replay of the log.")
+    }
+
+    @inlinable package static var replayCheck: EventKind {
+        EventKind(
+            "raft.replay.check", id: "8c5796da717145148976a42de8728d03", level: .info, fields: "index",
+            "A new program compares its replay with the previous one's checkpoint. The message says how far it is.")
+    }
+
     @inlinable package static var replayUnverified: EventKind {
         EventKind(
             "raft.replay.unverified", id: "92fa3859e2d3438dbbe2af32514af0d7", level: .warning, fields: "reason",

@@ -30,6 +30,12 @@ extension EventKind {
             "The leader's snapshot was received and verified. It replaces this node's log.")
     }
 
+    @inlinable package static var snapshotRestore: EventKind {
+        EventKind(
+            "raft.snapshot.restore", id: "5613fb5bbe4b4736a64edbcc1175ec17", level: .info, fields: "index",
+            "The state machine restores a snapshot. The message says how far it is; reads and commands wait.")
+    }
+
     @inlinable package static var snapshotInstalled: EventKind {
         EventKind(
             "raft.snapshot.installed", id: "ed12b757bbed49c6b1887f28a941955f", level: .notice, fields: "index bytes",

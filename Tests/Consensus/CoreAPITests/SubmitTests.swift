@@ -23,6 +23,7 @@ struct SubmitTests {
         let cluster = MemoryCluster(isInline: false, options: options)
         try await cluster.form()
         let node = try #require(cluster.nodes[cluster.ids[member]])
+        try await node.waitForLeader()
         #expect(try await outputs(of: 2000, on: node) == Array(1...2000))
         #expect(try await node.read { $0.values } == Array(1...2000))
         await cluster.stopAll()

@@ -60,6 +60,12 @@ struct CollectionDigestTests {
         }
     }
 
+    @Test("A tree has the digest of the standard collection that it replaces (C16)")
+    func trees() throws {
+        #expect(try Kind.treeSet.digests() == Kind.set.digests())
+        #expect(try Kind.treeDictionary.digests() == Kind.dictionary.digests())
+    }
+
     @Test(
         "Swapping the values of two keys changes the digest (C16)",
         arguments: [Kind.dictionary, .orderedDictionary, .treeDictionary])

@@ -101,9 +101,13 @@ private struct Unordered: StateMachine {
 
 private final class Warnings: TraceSink {
     let messages = Mutex<[String]>([])
+    let progress = Mutex<[String]>([])
 
     func record(_ event: TraceEvent) {
         if event.kind.name == "raft.replay.unverified" { messages.withLock { $0.append(event.message) } }
+        if ["raft.replay.checkpoint", "raft.replay.check", "raft.snapshot.restore"].contains(event.kind.name) {
+            progress.withLock { $0.append(event.message) }
+        }
     }
 
     func flush() {}
@@ -123,7 +127,7 @@ struct SecondReleaseTests {
     {
         let raft = try await Raft.start(
             machine, as: 1, storage: .lmdb(at: "\(directory.path)/1"), transport: .memory("1", on: MemoryNetwork()),
-            options: options, tracer: RaftTracer(sink: events, level: .warning))
+            options: options, tracer: RaftTracer(sink: events, level: .info))
         try await raft.bootstrap([1: "memory:1"])
         try await raft.waitForLeader()
         return raft
@@ -182,6 +186,20 @@ struct SecondReleaseTests {
         options.snapshotEntries = 1
         for _ in 1...2 { #expect(try await run(InCents(), options).contains("`apply` has changed")) }
         #expect(try await run(FirstRelease()) == "gold for 5")
+    }
+
+    @Test("The log says when a node writes its checkpoint, restores a snapshot and compares releases (C20)")
+    func progress() async throws {
+        try await subscribe(snapshot: true)
+        try await subscribe()
+        #expect(try await run(Plans()) == "gold for 10")
+        let lines = events.progress.withLock { $0 }
+        for beginning in [
+            "writing the checkpoint", "wrote the checkpoint in", "restoring the snapshot at entry",
+            "restored the snapshot at entry", "the program has changed", "verified that the replay leads to",
+        ] {
+            #expect(lines.contains { $0.hasPrefix(beginning) }, "\(beginning)")
+        }
     }
 
     @Test("The option accepts the difference, also for later starts (C20)")

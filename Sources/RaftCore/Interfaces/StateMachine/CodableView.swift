@@ -30,18 +30,24 @@ struct CodableView<Machine: Codable & Sendable>: RoundTripView {
 
     func survivesRoundTrips(onProgress: @escaping () throws -> Void) throws -> Bool? {
         do {
-            let bytes = try BinaryCoder.encodeState(machine, onProgress: onProgress)
-            // The coder sorts sets, but a custom `encode(to:)` can bypass that. A small set often keeps its order by
-            // chance, so this takes many copies. Its seed depends on its address, so they stay alive if memory allows.
-            let kept = (16 << 20) / bytes.count
-            var copies: [Machine] = []
-            for _ in 0..<16 {
-                let copy = try BinaryCoder.decodeState(
-                    Machine.self, from: bytes, strictly: false, onProgress: onProgress)
-                guard try BinaryCoder.encodeState(copy, onProgress: onProgress) == bytes else { return false }
-                copies = copies.suffix(kept) + [copy]
+            return try BinaryCoder.withEncodedState(machine, onProgress: onProgress) { bytes in
+                // The coder sorts sets, but a custom `encode(to:)` can bypass that. A small set often keeps its order
+                // by chance, so this takes many copies. Its seed depends on its address, so they stay alive if memory
+                // allows.
+                let kept = (16 << 20) / bytes.count
+                var copies: [Machine] = []
+                for _ in 0..<16 {
+                    let copy = try BinaryCoder.decodeState(Machine.self, from: bytes, strictly: false) { _ in
+                        try onProgress()
+                    }
+                    copies = copies.suffix(kept) + [copy]
+                    let isSame = try BinaryCoder.withEncodedState(copy, onProgress: onProgress) {
+                        $0.elementsEqual(bytes)
+                    }
+                    guard isSame else { return false }
+                }
+                return true
             }
-            return true
         } catch {
             // `init(from:)` may throw any error. If this one was a cancellation, it is thrown again.
             try onProgress()

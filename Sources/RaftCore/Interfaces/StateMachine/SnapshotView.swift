@@ -99,7 +99,7 @@ public final class SnapshotSink {
     ///
     /// The value may be nested 256 deep.
     public func encode(_ value: some Encodable) throws {
-        try write(BinaryCoder.encodeState(value, onProgress: { try self.yield() }))
+        try BinaryCoder.withEncodedState(value, onProgress: { try self.yield() }, { try write($0) })
     }
 
     /// Lets the node throttle or cancel the view. Call this every few milliseconds during work that writes nothing.
@@ -138,6 +138,8 @@ public final class SnapshotSource {
     @exclusivity(unchecked) public private(set) var remaining: UInt64
     /// The version of the state machine that the cluster used when the snapshot was written.
     public let version: Int
+    /// Called regularly, with the number of bytes that are still to be read or decoded. It cancels by an error.
+    var onProgress: (_ remaining: UInt64) throws -> Void = { _ in }
     private let fetch: (Int) throws -> [UInt8]
     // No access lasts while other code runs, so exclusivity needs no check. A restore would pay for it at each read.
     @exclusivity(unchecked) private var buffer: [UInt8] = []
@@ -177,7 +179,14 @@ public final class SnapshotSource {
     /// - Throws: `BinaryCodingError` if they are not such a value, or have a field that it does not read; the errors of
     ///   `read`.
     public func decode<Value: Decodable>(_ type: Value.Type = Value.self) throws -> Value {
-        try BinaryCoder.decodeState(type, from: read(Int(remaining)), strictly: true)
+        // Reading takes a small part of the time, so only the decoding counts as progress.
+        let total = remaining
+        let report = onProgress
+        onProgress = { _ in try report(total) }
+        defer { onProgress = report }
+        return try read(Int(total)).withUnsafeBytes { bytes in
+            try BinaryCoder.decodeState(type, from: bytes, strictly: true) { try report(total - UInt64($0)) }
+        }
     }
 
     /// Fills `bytes` with the next bytes.
@@ -212,6 +221,7 @@ public final class SnapshotSource {
         // Releases the old piece before the new one is fetched.
         buffer = []
         position = 0
+        try onProgress(remaining)
         buffer = try fetch(Int(min(remaining, 256 << 10)))
         guard !buffer.isEmpty else {
             throw StorageError(.corrupt, "the snapshot ends early: \(remaining) bytes are missing")

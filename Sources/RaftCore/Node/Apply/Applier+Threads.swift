@@ -29,6 +29,7 @@ extension Applier {
         guard let requests = queue.drain(ifAll: { $0.quickCalls != nil && (isQuick || $0.isRead) }) else {
             return serialQueue.schedule(self)
         }
+        guard !waitForBorrowers(before: requests) else { return }
         state.isOnLoan = true
         state.budget.renew(at: state.budget.last)
         process(requests)

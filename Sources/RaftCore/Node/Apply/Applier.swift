@@ -28,6 +28,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     let report: @Sendable (Mail) -> Void
     /// The source of the callers' threads; nil if the applier never borrows one.
     let mailbox: Mailbox?
+    let alarms: (any TimedQueue)?
     private let gate: ReadGate?
     let forwarded: ForwardedCalls
     let streams: StreamHub
@@ -48,15 +49,17 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     let declaredErrors: DeclaredErrors
     let outputs = OutputFeed<Output>()
     let queue = WorkQueue<ApplyRequest>()
+    let borrowerWait: BorrowerWait
     /// The verdict of `state.quickness`, for other threads.
     let isQuick = Atomic(false)
     /// The number of requests in `state.held`, for other threads.
     private let heldCount = Atomic<Int>(0)
     // Unchecked, because only `run` and `apply(_:_:)` use these two variables, and never at the same time. On the
     // driver's queue, the driver calls both, one after the other. Otherwise either `run` or `runOnLoan` is
-    // scheduled when `queue.append` says so, and not again until it has found the queue empty; the queue's lock orders
-    // one run before the next. Nothing that they call uses the applier again: reports and completed proposals post mail
-    // to the driver, which at most queues another request.
+    // scheduled when `queue.append` says so, and not again until it has found the queue empty, or has ended with a wait
+    // for borrowers; a lock orders one run before the next.
+    // Nothing that they call uses the applier again: reports and completed proposals post mail to the driver, which at
+    // most queues another request.
     @exclusivity(unchecked) nonisolated(unsafe) var state: ApplierState
     /// The state machine. It is the last field, so that the offsets of the other fields do not depend on its type.
     @exclusivity(unchecked) nonisolated(unsafe) var machine: Machine
@@ -78,6 +81,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         tracer = context.tracer
         report = context.report
         mailbox = stored == nil && !context.isInline && context.mailbox?.loan != nil ? context.mailbox : nil
+        alarms = context.alarms
+        borrowerWait = BorrowerWait(clock: context.clock)
         gate = calls.gate
         forwarded = calls.forwarded
         streams = calls.streams
@@ -129,7 +134,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     }
 
     func run() {
-        while let requests = queue.drain() { process(requests) }
+        while let requests = queue.drain(), !waitForBorrowers(before: requests) { process(requests) }
     }
 
     /// Handles the requests of one drain.
@@ -142,6 +147,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         }
         let heldBefore = state.held.count
         if requests.count == 1 { handle(requests[0]) } else { handleAll(requests) }
+        serveBorrowingReads()
         let held = state.held.count
         if held != heldBefore { heldCount.store(held, ordering: .relaxed) }
     }
@@ -173,7 +179,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// Returns whether `batch` can be applied immediately: it is next, and no other work blocks it.
     private func canApplyAtOnce(_ batch: EntryBatch) -> Bool {
         state.waitsFor == .nothing && state.condition == .working && state.hasBegun
-            && batch.firstIndex == state.applied.next && state.checkpoint == nil
+            && batch.firstIndex == state.applied.next && state.checkpoint == nil && activeBorrowers() == nil
     }
 
     /// Handles requests in order. Reads in a row wake the thread of their callers once.
@@ -291,7 +297,11 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .read(let read, let proof):
             if isInline, !beginWork() { return pause(before: request) }
             defer { if isInline { state.budget.record(at: now) } }
-            serve(read, proof)
+            if read.isOfTask, stored == nil {
+                state.borrowingReads.append((read, proof))
+            } else {
+                serve(read, proof)
+            }
         case .view(let completion):
             completion(state.condition == .working ? Result { try view() } : .failure(refusal))
         case .backupView(let backup):
@@ -300,7 +310,10 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                 || backup.acceptsHalt && (isHaltedTemporarily || isHaltedCleanly)
             backup.end(in: state, isReadable: isReadable) { try machine.snapshot() }
         case .sync(let index, let completion): completion(sync(through: index))
-        case .restore(let snapshot, let begin): restore(snapshot, begin)
+        case .restore(let snapshot, let begin):
+            // From here on, a state that a failed command has left no longer counts as halted.
+            serveBorrowingReads()
+            restore(snapshot, begin)
         case .restored(let restoration, let release): release(restoration)
         case .haltForCorruption:
             haltIfCorrupt()
@@ -313,6 +326,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
         case .unreadable, .notStored, .measure, .measureDisk, .freeSpace, .beat, .goOn, .replayChecked: break
         case .finish(let savesCheckpoint, let completion):
+            serveBorrowingReads()
             if let stored {
                 state.condition = .failed
                 stored.close()
@@ -327,7 +341,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     // MARK: Reads
 
-    private func serve(_ read: StateMachineRead, _ proof: ReadProof) {
+    func serve(_ read: StateMachineRead, _ proof: ReadProof) {
         guard state.condition != .failed else { return read.fail(refusal) }
         guard !isQuarantined else { return read.fail(.quarantined) }
         guard !isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }

@@ -23,6 +23,8 @@ struct ApplierContext {
     var replayCheck: ReplayCheck?
     /// The source of the callers' threads, which also gathers their calls; nil if the applier has only its queue.
     var mailbox: Mailbox?
+    /// The queue for the timeouts of readers; nil if commands do not wait for them (rule P14).
+    var alarms: (any TimedQueue)?
     /// Posts mail to the driver.
     var report: @Sendable (Mail) -> Void
 }

@@ -48,6 +48,10 @@ struct ApplierState {
     var isOnLoan = false
     /// The requests that wait for the event `waitsFor`.
     var held: [ApplyRequest] = []
+    /// The reads of tasks that get their copies at the end of this drain (rule P14).
+    var borrowingReads: [(read: StateMachineRead, proof: ReadProof)] = []
+    /// The tasks that got a copy since the last command; nil if there are none, or commands no longer wait for them.
+    var borrowers: Borrowers?
     /// The last class of proposals that accepted outputs of this state machine.
     var proposalClass: ObjectIdentifier?
     /// Whether the outputs of the current batch have readers.

@@ -81,7 +81,8 @@ final class ApplyQueue {
             queue: ownQueue ?? environment.driverQueue, isInline: isInline, storage: host.storage.log,
             options: engine.options, clock: environment.readClock, tick: environment.readTick, tracer: tracer,
             lastAtStart: engine.log.last.index,
-            ownRun: engine.ownRun, replayCheck: guards.replayCheck, mailbox: mailbox, report: { mailbox.post($0) })
+            ownRun: engine.ownRun, replayCheck: guards.replayCheck, mailbox: mailbox, alarms: environment.driverQueue,
+            report: { mailbox.post($0) })
         applier = Applier(
             machine, stored: stored, applied: engine.appliedIndex, in: context,
             calls: ApplierCalls(gate: gate, forwarded: forwarded, streams: streams, digests: digests, wakeUps: wakeUps),

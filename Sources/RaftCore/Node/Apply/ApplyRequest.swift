@@ -45,6 +45,14 @@ enum ApplyRequest: Sendable {
 
     var isRead: Bool { if case .read = self { true } else { false } }
 
+    /// Whether commands follow from the request, now or as the rest of a batch that has paused.
+    var appliesEntries: Bool {
+        switch self {
+        case .apply, .goOn: true
+        default: false
+        }
+    }
+
     /// The number of calls that the request completes; nil if it may block, and so needs the applier's own thread.
     var quickCalls: Int? {
         switch self {

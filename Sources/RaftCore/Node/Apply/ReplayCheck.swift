@@ -32,9 +32,8 @@ final class ReplayCheck: Sendable {
     private static let overtaken = "a snapshot has replaced the entries before the checkpoint"
     fileprivate static let override =
         "only if that is intended, start with `RaftOptions.verifiesReplay` or raft.verifyReplay off"
-    /// The time for writing a checkpoint in nanoseconds, which is less than a shutdown may take.
-    private static let writeTimeout: UInt64 = 4_000_000_000
 
+    let shutdown: ShutdownClock
     /// The checkpoint that this start must verify, until the applier takes it. It keeps the file open.
     private let pending: Mutex<Checkpoint?>
     private let file: any CheckpointFile
@@ -55,6 +54,7 @@ final class ReplayCheck: Sendable {
         self.file = file
         self.environment = environment
         self.tracer = tracer
+        shutdown = ShutdownClock(clock: environment.readClock)
         program = file.program ^ Array(machine.utf8).withUnsafeBytes(XXH64.hash)
         let start = recovered.snapshot?.last.index ?? .zero
         endOfReplay = recovered.hardState?.commitHint ?? .zero
@@ -123,18 +123,31 @@ final class ReplayCheck: Sendable {
 
     private func difference<Machine: StateMachine>(between replayed: Machine, and checkpoint: Checkpoint) -> String? {
         let subject = "the state that the previous release had at entry \(checkpoint.index)"
+        let progress = ProgressLog(
+            .replayCheck, "the program has changed, so its replay of the log is compared with \(subject)",
+            at: checkpoint.index, tracer: tracer, clock: environment.readClock)
         do {
             guard let view = try replayed.snapshot() else { return nil }
-            let digest = try view.digest(version: checkpoint.version)
+            let digest = try view.digest(version: checkpoint.version) { _ in
+                progress.update("step 1 of 3, computing the digest of the replayed state")
+            }
             var restored = replayed
             var offset = UInt64(Self.headerBytes)
-            try restored.restore(
-                from: SnapshotSource(count: checkpoint.size - 4 - offset, version: checkpoint.version) { count in
-                    let bytes = try checkpoint.reader.read(at: offset, count: count)
-                    offset += UInt64(bytes.count)
-                    return bytes
-                })
-            guard try restored.snapshot()?.digest(version: checkpoint.version) != digest else { return nil }
+            let size = checkpoint.size - 4 - offset
+            let source = SnapshotSource(count: size, version: checkpoint.version) { count in
+                let bytes = try checkpoint.reader.read(at: offset, count: count)
+                offset += UInt64(bytes.count)
+                return bytes
+            }
+            source.onProgress = { progress.update("step 2 of 3, restoring the checkpoint", remaining: $0, of: size) }
+            try restored.restore(from: source)
+            let expected = try restored.snapshot()?.digest(version: checkpoint.version) { _ in
+                progress.update("step 3 of 3, computing the digest of the checkpoint")
+            }
+            if expected == digest {
+                progress.finish("verified that the replay leads to \(subject)")
+                return nil
+            }
             guard view.hasReproducibleDigest else {
                 tracer.warnOfUnverifiedReplay(
                     "the digest of the state machine \(Machine.name) is not reproducible: see `hasReproducibleDigest`")
@@ -157,42 +170,72 @@ final class ReplayCheck: Sendable {
 
     // MARK: The shutdown
 
-    /// Writes the checkpoint on another thread. Calls `completion` once, at the latest after the timeout.
+    /// Writes the checkpoint on another thread. Calls `completion` once, at the latest at the checkpoint's deadline.
     func save(_ view: any SnapshotView, at state: FrameworkState, completion: @escaping @Sendable () -> Void) {
         guard let cluster = state.cluster, state.last.index >= endOfReplay else { return completion() }
-        let once = Once(completion)
-        let deadline = environment.now() + Self.writeTimeout
-        environment.driverQueue.schedule(ClosureJob { once.call() }, at: deadline)
+        shutdown.beginCheckpoint()
+        // The thread may hang, so the timeout itself must warn: the process exits next.
+        let timeout = MovableTimeout(in: environment) { [shutdown] in
+            shutdown.checkpointDeadline ?? .origin
+        } expire: { [self] in
+            warnOfMissingCheckpoint(shutdown.timeoutReason ?? "its disk is too slow")
+            completion()
+        }
         runOnOwnThread { [self] in
-            defer { once.call() }
-            do {
-                try write(view, at: state, of: cluster, until: deadline)
-            } catch {
-                tracer.warning(
-                    .replayUnverified,
-                    "the checkpoint was not written, so another release cannot verify its replay: \(error)",
-                    fields: [.reason("\(error)")])
+            let progress = ProgressLog(
+                .replayCheckpoint, "writing the checkpoint of the state at entry \(state.last.index)",
+                at: state.last.index, tracer: tracer, clock: environment.readClock)
+            let result = Result { try write(view, at: state, of: cluster) }
+            guard timeout.cancel() else { return }
+            shutdown.endCheckpoint()
+            switch result {
+            case .success: progress.finish("wrote the checkpoint")
+            case .failure(let error): warnOfMissingCheckpoint("\(error)")
             }
+            completion()
         }
     }
 
-    private func write(
-        _ view: any SnapshotView, at state: FrameworkState, of cluster: ClusterID, until deadline: Instant
-    ) throws {
+    /// Warns if a shutdown has timed out before the checkpoint could begin.
+    func shutdownTimedOut() {
+        guard shutdown.checkpointDeadline == nil else { return }
+        warnOfMissingCheckpoint("the node did not stop in time, because its state machine or its disk is busy")
+    }
+
+    private func warnOfMissingCheckpoint(_ reason: String) {
+        tracer.warning(
+            .replayUnverified,
+            "the checkpoint was not written, so another release cannot verify its replay: \(reason)",
+            fields: [.reason(reason)])
+    }
+
+    private func write(_ view: any SnapshotView, at state: FrameworkState, of cluster: ClusterID) throws {
+        let checkDeadline = { [shutdown] in
+            if let reason = shutdown.timeoutReason { throw StorageError(.io, reason) }
+        }
+        shutdown.beginDiskCall(size: 0)
         try file.write { append in
+            shutdown.endDiskCall()
             try withoutActuallyEscaping(append) { append in
                 var checksum: UInt32 = 0
-                let sink = SnapshotSink(version: state.version) { [environment] bytes in
-                    guard environment.now() < deadline else { throw StorageError(.io, "that took more than 4 s") }
+                var size: UInt64 = 0
+                let sink = SnapshotSink(version: state.version) { [shutdown] bytes in
+                    try checkDeadline()
                     checksum = CRC32C.checksum(bytes, after: checksum)
+                    size += UInt64(bytes.count)
+                    shutdown.beginDiskCall(size: size)
                     try append(bytes)
+                    shutdown.endDiskCall()
                 }
+                sink.onYield = checkDeadline
                 try sink.write(Self.magic)
                 try sink.write(UInt32(1))
                 for number in [program, cluster.high, cluster.low, state.last.index.rawValue] { try sink.write(number) }
                 try sink.write(UInt32(clamping: state.version))
                 try view.write(to: sink)
                 try sink.flush()
+                // This call lasts until the file is durable.
+                shutdown.beginDiskCall(size: size)
                 try withUnsafeBytes(of: checksum.littleEndian, append)
             }
         }

@@ -3,7 +3,7 @@ package import RaftTracing
 /// A read of the state machine's state. It completes exactly once (rule R3).
 package class StateMachineRead: @unchecked Sendable {
     // Unchecked, because the class is open to a typed subclass, which holds nothing but an immutable completion.
-    // The variables are set only before the read is passed to another queue.
+    // The variables are set only by the queue that has the read.
     package let kind: ReadKind
     /// The trace that the read belongs to; nil if it is not traced.
     package let trace: TraceContext?
@@ -15,6 +15,8 @@ package class StateMachineRead: @unchecked Sendable {
     @exclusivity(unchecked) final var acceptsHalt = false
     /// Whether a task has made it. Such a read only copies the state, and the task does the rest.
     @exclusivity(unchecked) final var isOfTask = false
+    /// The tasks among which its copy counts; nil if commands do not wait for it. The applier sets it (rule P14).
+    @exclusivity(unchecked) final var borrowers: Borrowers?
 
     package init(_ kind: ReadKind, trace: TraceContext? = nil, mayAskLeader: Bool = false) {
         self.kind = kind
@@ -42,24 +44,33 @@ package class TypedRead<Machine: StateMachine>: StateMachineRead, @unchecked Sen
 /// A read that calls a closure.
 package final class CallbackRead<Machine: StateMachine>: TypedRead<Machine>, @unchecked Sendable {
     // Unchecked as its superclass is: the completion is immutable and Sendable.
-    private let completion: @Sendable (Result<Machine, RaftError>, ReadProof?) -> Void
+    private let completion: @Sendable (Result<Machine, RaftError>, ReadProof?, Borrowers?) -> Void
 
-    /// Creates a read whose completion also gets the proof that the state is recent enough.
-    package init(
-        _ kind: ReadKind, trace: TraceContext? = nil, mayAskLeader: Bool = false,
-        proven completion: @escaping @Sendable (Result<Machine, RaftError>, ReadProof?) -> Void
+    /// Creates a read whose completion also gets the proof, and the borrowers among which a copy counts.
+    init(
+        kind: ReadKind, trace: TraceContext?, mayAskLeader: Bool,
+        completion: @escaping @Sendable (Result<Machine, RaftError>, ReadProof?, Borrowers?) -> Void
     ) {
         self.completion = completion
         super.init(kind, trace: trace, mayAskLeader: mayAskLeader)
+    }
+
+    /// Creates a read whose completion also gets the proof that the state is recent enough.
+    package convenience init(
+        _ kind: ReadKind, trace: TraceContext? = nil, mayAskLeader: Bool = false,
+        proven completion: @escaping @Sendable (Result<Machine, RaftError>, ReadProof?) -> Void
+    ) {
+        self.init(kind: kind, trace: trace, mayAskLeader: mayAskLeader) { result, proof, _ in completion(result, proof)
+        }
     }
 
     package convenience init(
         _ kind: ReadKind = .linearizable, trace: TraceContext? = nil, mayAskLeader: Bool = false,
         completion: @escaping @Sendable (Result<Machine, RaftError>) -> Void
     ) {
-        self.init(kind, trace: trace, mayAskLeader: mayAskLeader) { result, _ in completion(result) }
+        self.init(kind: kind, trace: trace, mayAskLeader: mayAskLeader) { result, _, _ in completion(result) }
     }
 
-    override func end(with machine: Machine, _ proof: ReadProof) { completion(.success(machine), proof) }
-    package override func fail(_ error: RaftError) { completion(.failure(error), nil) }
+    override func end(with machine: Machine, _ proof: ReadProof) { completion(.success(machine), proof, borrowers) }
+    package override func fail(_ error: RaftError) { completion(.failure(error), nil, nil) }
 }

@@ -55,15 +55,3 @@ final class Termination: Sendable {
         return id
     }
 }
-
-/// A guard that runs a callback only at the first call.
-final class Once: Sendable {
-    private let called = Atomic<Bool>(false)
-    private let body: @Sendable () -> Void
-
-    init(_ body: @escaping @Sendable () -> Void) { self.body = body }
-
-    func call() {
-        if called.compareExchange(expected: false, desired: true, ordering: .relaxed).exchanged { body() }
-    }
-}

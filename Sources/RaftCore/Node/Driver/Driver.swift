@@ -79,7 +79,7 @@ package final class Driver: Job, @unchecked Sendable {
         observer = Observer(engine, on: host, release: ownRelease, tracer: tracer)
         observer.libraryUse = library.use
         applyQueue = ApplyQueue(machine, engine, on: host, guards: guards, store: store, tracer: tracer)
-        snapshots = SnapshotService(on: host, applyQueue)
+        snapshots = SnapshotService(on: host, applyQueue, tracer: tracer)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
         admission = AdmissionControl(
             on: host, applyQueue, calls, observer: observer, release: StateMachineRelease(of: machine),

@@ -59,7 +59,7 @@ package final class WorkingCopy {
         membership = snapshot.configuration.membership
         try run(.restore(snapshot) { [outcome] in outcome.record($0) })
         guard let restoration = outcome.restoration else { return }
-        try SnapshotBody.readState(snapshot, from: body, isCancelled: { false }) {
+        try SnapshotBody.readState(snapshot, from: body, onProgress: { _ in }) {
             try restoration.restore($0, from: $1)
         }
         try run(.restored(restoration) { $0.release() })

@@ -9,13 +9,15 @@ package enum SnapshotBody {
     private static let magic: UInt32 = 0x504E_5352
 
     /// Writes a snapshot and makes it durable.
-    /// - Parameter willWrite: Called before each piece, with its size. It may block, and cancels by an error.
+    /// - Parameters:
+    ///   - onYield: Called while the view works without output. It cancels by an error.
+    ///   - willWrite: Called before each piece, with its size. It may block, and cancels by an error.
     /// - Returns: `snapshot` with its size and checksum.
     package static func write(
         _ view: any SnapshotView, record: [UInt8] = [], as snapshot: Snapshot, to writer: any SnapshotWriter,
-        willWrite: (Int) throws -> Void = { _ in }
+        onYield: @escaping () throws -> Void = {}, willWrite: (Int) throws -> Void = { _ in }
     ) throws -> Snapshot {
-        let snapshot = try encode(view, record: record, as: snapshot) { piece in
+        let snapshot = try encode(view, record: record, as: snapshot, onYield: onYield) { piece in
             try willWrite(piece.count)
             try writer.append(piece)
         }
@@ -71,52 +73,57 @@ package enum SnapshotBody {
         }
     }
 
-    /// Passes the state machine's data to `take`, and verifies the checksum of the whole snapshot.
+    /// Passes the state machine's data to `consume`, and verifies the checksum of the whole snapshot.
     package static func read(
         _ snapshot: Snapshot, from reader: any SnapshotReader, isCancelled: () -> Bool,
         _ consume: (SnapshotSource) throws -> Void
     ) throws {
-        try readState(snapshot, from: reader, isCancelled: isCancelled) { try consume($1) }
+        try withoutActuallyEscaping(isCancelled) { isCancelled in
+            try readState(snapshot, from: reader) { _ in
+                if isCancelled() { throw StorageError(.io, "the node is shutting down") }
+            } consume: {
+                try consume($1)
+            }
+        }
     }
 
-    /// Reads a snapshot as `read` does, and also passes the framework's record to `take`.
+    /// Reads a snapshot as `read` does, and also passes the framework's record to `consume`.
+    /// - Parameter onProgress: Called regularly, with the number of bytes that are left. It cancels by an error.
     package static func readState(
-        _ snapshot: Snapshot, from reader: any SnapshotReader, isCancelled: () -> Bool,
-        _ consume: ([UInt8], SnapshotSource) throws -> Void
+        _ snapshot: Snapshot, from reader: any SnapshotReader, onProgress: @escaping (UInt64) throws -> Void,
+        consume: ([UInt8], SnapshotSource) throws -> Void
     ) throws {
         var offset: UInt64 = 0
         var found: UInt32 = 0
-        try withoutActuallyEscaping(isCancelled) { isCancelled in
-            let version = snapshot.configuration.membership.machineVersion
-            let source = SnapshotSource(count: snapshot.size, version: version) { count in
-                guard !isCancelled() else { throw StorageError(.io, "the node is shutting down") }
-                let bytes = try reader.read(at: offset, count: count)
-                offset += UInt64(bytes.count)
-                found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
-                // An on-disk state must learn of corruption before it commits.
-                guard offset < snapshot.size || found == snapshot.checksum else { throw snapshot.corrupt }
-                return bytes
-            }
-            guard try source.read(UInt32.self) == magic else {
-                throw StorageError(.corrupt, "snapshot \(snapshot.id) is corrupt: it has no valid header")
-            }
-            try check(format: source.read(UInt32.self), of: snapshot)
-            let record = try source.read(Int(try source.read(UInt32.self)))
-            do {
-                try consume(record, source)
-            } catch let error as StorageError where error.code == .tooNew {
-                throw StorageError(.tooNew, "snapshot \(snapshot.id): \(error)")
-            } catch let error as BinaryCodingError where offset == snapshot.size {
-                // The checksum is verified, so another release has written this.
-                throw StorageError(.tooNew, error.reasonToHalt(at: "snapshot \(snapshot.id)"))
-            } catch {
-                throw StorageError(.corrupt, "snapshot \(snapshot.id) cannot be read by the state machine: \(error)")
-            }
-            guard source.remaining == 0 else {
-                throw StorageError(
-                    .corrupt,
-                    "snapshot \(snapshot.id): `restore(from:)` did not read the last \(source.remaining) bytes")
-            }
+        let version = snapshot.configuration.membership.machineVersion
+        let source = SnapshotSource(count: snapshot.size, version: version) { count in
+            let bytes = try reader.read(at: offset, count: count)
+            offset += UInt64(bytes.count)
+            found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
+            // An on-disk state must learn of corruption before it commits.
+            guard offset < snapshot.size || found == snapshot.checksum else { throw snapshot.corrupt }
+            return bytes
+        }
+        source.onProgress = onProgress
+        guard try source.read(UInt32.self) == magic else {
+            throw StorageError(.corrupt, "snapshot \(snapshot.id) is corrupt: it has no valid header")
+        }
+        try check(format: source.read(UInt32.self), of: snapshot)
+        let record = try source.read(Int(try source.read(UInt32.self)))
+        do {
+            try consume(record, source)
+        } catch let error as StorageError where error.code == .tooNew {
+            throw StorageError(.tooNew, "snapshot \(snapshot.id): \(error)")
+        } catch let error as BinaryCodingError where offset == snapshot.size {
+            // The checksum is verified, so another release has written this.
+            throw StorageError(.tooNew, error.reasonToHalt(at: "snapshot \(snapshot.id)"))
+        } catch {
+            throw StorageError(.corrupt, "snapshot \(snapshot.id) cannot be read by the state machine: \(error)")
+        }
+        guard source.remaining == 0 else {
+            throw StorageError(
+                .corrupt,
+                "snapshot \(snapshot.id): `restore(from:)` did not read the last \(source.remaining) bytes")
         }
         guard found == snapshot.checksum else { throw snapshot.corrupt }
     }

@@ -1,4 +1,5 @@
 import RaftMembership
+import RaftTracing
 import Synchronization
 
 /// The worker that writes snapshots of the state machine and restores state machines from them.
@@ -10,22 +11,30 @@ final class SnapshotBuilder: Sendable {
     private let serialQueue: any SerialQueue
     private let liveness: LivenessCounters
     private let throttle: SnapshotThrottle
+    private let tracer: RaftTracer
+    private let clock: @Sendable () -> UInt64
     private let report: @Sendable (Mail) -> Void
     private let isCancelled = Atomic(false)
 
     init(
-        store: any SnapshotStore, serialQueue: any SerialQueue, liveness: LivenessCounters,
-        throttle: SnapshotThrottle, report: @escaping @Sendable (Mail) -> Void
+        store: any SnapshotStore, serialQueue: any SerialQueue, on host: NodeHost, throttle: SnapshotThrottle,
+        tracer: RaftTracer
     ) {
         self.store = store
         self.serialQueue = serialQueue
-        self.liveness = liveness
+        liveness = host.liveness
         self.throttle = throttle
-        self.report = report
+        self.tracer = tracer
+        clock = host.environment.readClock
+        report = { [mailbox = host.mailbox] in mailbox.post($0) }
     }
 
     /// Cancels the current job, because the node stops.
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
+
+    private func checkCancellation() throws {
+        if isCancelled.load(ordering: .relaxed) { throw StorageError(.io, "the node is shutting down") }
+    }
 
     /// Writes a snapshot of `view`. The applier calls this on its own queue.
     func writeSnapshot(_ order: UInt64, _ snapshot: Snapshot, from view: StateView) {
@@ -38,10 +47,14 @@ final class SnapshotBuilder: Sendable {
         write(order, snapshot) { [self] writer in
             if throttle.load.urgency != .routine { writer.expectReader() }
             var progress = throttle.begin(roundRobin: true)
-            return try SnapshotBody.write(view.machine, record: view.sessions.encode(), as: snapshot, to: writer) {
-                self.throttle.wait(before: $0, &progress, on: self.serialQueue)
-                if self.isCancelled.load(ordering: .relaxed) { throw StorageError(.io, "the node is shutting down") }
-            }
+            // An encoding that went on during a shutdown would take time and memory from the checkpoint.
+            return try SnapshotBody.write(
+                view.machine, record: view.sessions.encode(), as: snapshot, to: writer,
+                onYield: { try self.checkCancellation() },
+                willWrite: { count in
+                    self.throttle.wait(before: count, &progress, on: self.serialQueue)
+                    try self.checkCancellation()
+                })
         }
     }
 
@@ -93,15 +106,19 @@ final class SnapshotBuilder: Sendable {
     func restore(_ snapshot: Snapshot, from reader: any SnapshotReader, _ restoration: Restoration) {
         serialQueue.schedule(
             ClosureJob { [self] in
+                let subject = "the snapshot at entry \(snapshot.last.index)"
+                let progress = ProgressLog(
+                    .snapshotRestore, "restoring \(subject), of \(snapshot.size) bytes", at: snapshot.last.index,
+                    tracer: tracer, clock: clock)
                 do {
-                    // Called before each piece is read.
-                    let isCancelled = {
-                        self.liveness.recovered()
-                        return self.isCancelled.load(ordering: .relaxed)
-                    }
-                    try SnapshotBody.readState(snapshot, from: reader, isCancelled: isCancelled) {
+                    try SnapshotBody.readState(snapshot, from: reader) { [self] remaining in
+                        liveness.recovered()
+                        progress.update("restoring \(subject)", remaining: remaining, of: snapshot.size)
+                        try checkCancellation()
+                    } consume: {
                         try restoration.restore($0, from: $1)
                     }
+                    progress.finish("restored \(subject)")
                     report(.apply(.restored(restoration) { [self] in release($0) }))
                 } catch {
                     if let cause = restoration.temporaryError { return report(.apply(.notStored(snapshot, cause))) }

@@ -22,6 +22,7 @@ final class SnapshotService {
 
     private let host: NodeHost
     private let applyQueue: ApplyQueue
+    private let tracer: RaftTracer
     /// The store of the bodies; nil if the storage does not support snapshots.
     private let store: (any SnapshotStore)?
     /// The queues that were created. They stop with the node.
@@ -32,10 +33,8 @@ final class SnapshotService {
     @exclusivity(unchecked) private var streams: [StreamSlot] = []
     private let throttle = SnapshotThrottle()
     // Each worker is created on first use.
-    private lazy var builder = store.map { [mailbox = host.mailbox] store in
-        SnapshotBuilder(store: store, serialQueue: makeQueue(), liveness: host.liveness, throttle: throttle) {
-            mailbox.post($0)
-        }
+    private lazy var builder = store.map { store in
+        SnapshotBuilder(store: store, serialQueue: makeQueue(), on: host, throttle: throttle, tracer: tracer)
     }
     private lazy var carrier = store.map { [mailbox = host.mailbox] store in
         SnapshotCarrier(store: store, serialQueue: makeQueue(), throttle: throttle, budget: applyQueue.budget) {
@@ -45,9 +44,10 @@ final class SnapshotService {
 
     private static let noStore = "this storage does not support snapshots"
 
-    init(on host: NodeHost, _ applyQueue: ApplyQueue) {
+    init(on host: NodeHost, _ applyQueue: ApplyQueue, tracer: RaftTracer) {
         self.host = host
         self.applyQueue = applyQueue
+        self.tracer = tracer
         store = host.storage.snapshots
     }
 
