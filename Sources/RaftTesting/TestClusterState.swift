@@ -101,6 +101,8 @@ struct TestClusterState<Machine: StateMachine> {
         let reason = "the state machine has halted before entry \(applied.next): \(cause)"
         let halt = RaftError(.halted, reason, outcome: .rejected)
         finalFailure = halt
+        // As in a node, readers of outputs then read the state again, and learn of the halt from the error.
+        outputs.publishGap()
         return halt
     }
 

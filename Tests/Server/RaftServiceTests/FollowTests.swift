@@ -40,6 +40,19 @@ struct FollowTests {
         await raft.shutdown()
     }
 
+    @Test("It throws at the halt of a TestCluster too, after the earlier outputs (C11)")
+    func haltedTestCluster() async {
+        let error = await #expect(throws: RaftError.self) {
+            try await cluster.follow(\.total) { _ in
+                _ = try await cluster.propose(batch: [1, 0])
+            } onOutput: { total in
+                notes.add("\(total)")
+            }
+        }
+        #expect(error?.code == .halted)
+        await notes.expect(["1"])
+    }
+
     @Test(
         "It returns at a graceful shutdown, also without a cluster or a leader",
         arguments: [nil, RaftError.Code.notFormed, .unconfirmed])
