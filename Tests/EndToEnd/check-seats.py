@@ -3,20 +3,26 @@
 
 - No reservation ends early, whether it was made through the leader or through a follower (rule K3).
 - No reservation ends late, apart from the time without a leader (rule K4).
-- The reader of each process gets every change or a new plan, and ends with the right seating plan.
+- A request that is retried with its idempotency key is applied once, and gets the first answer.
+- Each reader gets every change once or a new plan, and ends with the right seating plan. One of them moves between the
+  processes all the time, and resumes by Last-Event-ID.
 - In each term one process reports, and SIGTERM ends each process without an error.
+- The command of the systemd unit notifies systemd, and is not restarted after a mistyped setting.
 
 Both times are measured from outside, from the moment when the reservation was sent. So the lateness includes the time
 to make the reservation. The time without a leader runs from a kill to the first report of the next leader.
 """
 import argparse
+import contextlib
 import http.client
 import itertools
 import json
 import os
+import pathlib
 import random
 import re
 import shutil
+import socket
 import statistics
 import subprocess
 import sys
@@ -25,7 +31,7 @@ import threading
 import time
 
 sys.dont_write_bytecode = True
-from lib.cluster import Cluster, free_addresses, split
+from lib.cluster import ROOT, Cluster, free_addresses, split
 
 NODES = [1, 2, 3]
 now = time.monotonic
@@ -93,6 +99,16 @@ class Seats(Cluster):
         except (OSError, http.client.HTTPException):
             return None
 
+    def put(self, node, path, key):
+        """Returns the status, or None without a response, and the changes."""
+        try:
+            with contextlib.closing(self.connect(node)) as connection:
+                connection.request("PUT", path, headers={"Idempotency-Key": key})
+                response = connection.getresponse()
+                return response.status, json.load(response) if response.status == 200 else None
+        except (OSError, http.client.HTTPException):
+            return None, None
+
     def kill_leader(self):
         term, node, killed = self.term(), self.leader(), now()
         self.kill(node)
@@ -112,76 +128,155 @@ class Guests:
         self.cluster, self.hold = cluster, hold
         self.names = (f"guest{number}" for number in itertools.count())
         self.lock = threading.Lock()
-        self.sent = {}  # for each guest, the time of the request, and whether it went to a follower
+        self.sent = {}  # for each guest, the time of the request, and whether it went to a follower; None after a retry
         self.acknowledged = []  # the changes in the answers
         self.latencies = []
+        self.retries = []  # the path of each attempt without an outcome
         self.is_done = False
 
-    def put(self, connection, path):
-        sent = now()
-        connection.request("PUT", path)
-        response = connection.getresponse()
-        body = response.read()
-        if response.status == 200:
-            self.acknowledged += json.loads(body)
+    def put(self, node, path):
+        """Retries a request with one key, on each process in turn, until it has an outcome."""
+        sent, key = now(), str(random.getrandbits(64))
+        for attempt in itertools.count():
+            status, changes = self.cluster.put(NODES[(NODES.index(node) + attempt) % len(NODES)], path, key)
+            if status not in (None, 503, 504) or now() - sent > 30:
+                break
+            self.retries.append(path)
+            time.sleep(0.02)
+        if status == 200:
+            if not changes:
+                failures.append(f"{path} was applied twice")
+            self.acknowledged += changes
             self.latencies.append(now() - sent)
-        elif response.status not in (404, 409, 503, 504):
-            failures.append(f"{path}: status {response.status}")
-        return response.status
+        elif status not in (404, 409):
+            failures.append(f"{path}: status {status}")
+        return status
 
     def run(self, node, pause):
-        connection = self.cluster.connect(node)
         while not self.is_done:
             with self.lock:
                 guest, seat = next(self.names), random.randint(1, 1000)
             self.sent[guest] = (now(), node != self.cluster.leader())
-            try:
-                if self.put(connection, f"/seats/{seat}/reservation/{guest}") == 200 and random.random() < 0.02:
-                    status = self.put(connection, f"/seats/{seat}/payment/{guest}")
-                    if status == 404 and now() - self.sent[guest][0] < self.hold:
-                        failures.append(f"{guest} could not pay, although there was time")
-            except (OSError, http.client.HTTPException):
-                connection.close()
+            path = f"/seats/{seat}/reservation/{guest}"
+            status = self.put(node, path)
+            if path in self.retries:
+                self.sent[guest] = (self.sent[guest][0], None)
+            if status == 200 and random.random() < 0.02:
+                status = self.put(node, f"/seats/{seat}/payment/{guest}")
+                if status == 404 and now() - self.sent[guest][0] < self.hold:
+                    failures.append(f"{guest} could not pay, although there was time")
             time.sleep(random.uniform(0, 2 * pause))
 
 
 class Reader:
-    """Follows the changes of one process, and keeps a seating plan from them. Connects again after a kill."""
+    """Keeps a seating plan from the events, as a browser does. It reconnects with its last id.
 
-    def __init__(self, cluster, node):
-        self.cluster, self.node = cluster, node
+    A reader with several nodes moves on to the next one after every few events.
+    """
+
+    def __init__(self, cluster, nodes):
+        self.cluster, self.nodes = cluster, nodes
+        self.name = "+".join(map(str, nodes))
         self.plan = None
         self.changes = []  # each change with the time of its arrival
         self.plans = 0
+        self.resumptions = 0
+        self.last_id = None
 
     def run(self):
-        while True:
-            try:
-                connection = self.cluster.connect(self.node, timeout=None)
-                connection.request("GET", "/changes")
-                for line in connection.getresponse():
-                    if line.startswith(b"event: "):
-                        event = line[7:].strip().decode()
-                    elif line.startswith(b"data: ") and line.endswith(b"\n"):
-                        self.receive(event, json.loads(line[6:]))
-            except (OSError, http.client.HTTPException):
-                pass
+        for node in itertools.cycle(self.nodes):
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                self.read(node, random.randint(1, 10) if len(self.nodes) > 1 else None)
             time.sleep(0.02)
 
-    def receive(self, event, data):
-        if event != "change":
-            if self.plan and data["lastChange"] < self.plan["lastChange"]:
-                failures.append(f"reader {self.node}: a plan is older than the changes before it")
-            self.plan = data
-            self.plans += 1
-            return
-        self.changes.append((data, now()))
-        if data["number"] != self.plan["lastChange"] + 1:
-            failures.append(f"reader {self.node}: change {data['number']} follows {self.plan['lastChange']}")
-        self.plan["reserved"].pop(str(data["seat"]), None)
-        if data["kind"] != "expired":
-            self.plan[data["kind"]][str(data["seat"])] = data["guest"]
-        self.plan["lastChange"] = data["number"]
+    def read(self, node, count):
+        with contextlib.closing(self.cluster.connect(node, timeout=None)) as connection:
+            connection.request("GET", "/changes", headers={"Last-Event-ID": self.last_id} if self.last_id else {})
+            for number, event in enumerate(itertools.islice(events(connection.getresponse()), count)):
+                if event.get("event") == "plan":
+                    self.replace(json.loads(event["data"]))
+                elif event.get("event") == "changes":
+                    self.resumptions += number == 0
+                    for change in json.loads(event["data"]):
+                        self.apply(change)
+                self.last_id = event["id"]
+
+    def replace(self, plan):
+        if self.plan and plan["lastChange"] < self.plan["lastChange"]:
+            failures.append(f"reader {self.name}: a plan is older than the changes before it")
+        self.plan = plan
+        self.plans += 1
+
+    def apply(self, change):
+        self.changes.append((change, now()))
+        if change["number"] != self.plan["lastChange"] + 1:
+            failures.append(f"reader {self.name}: change {change['number']} follows {self.plan['lastChange']}")
+        self.plan["reserved"].pop(str(change["seat"]), None)
+        if change["kind"] != "expired":
+            self.plan[change["kind"]][str(change["seat"])] = change["guest"]
+        self.plan["lastChange"] = change["number"]
+
+
+def events(lines):
+    """Yields the fields of each complete server-sent event."""
+    fields = {}
+    for line in lines:
+        if line == b"\n":
+            yield fields
+            fields = {}
+        else:
+            name, _, value = line.decode().rstrip("\n").partition(": ")
+            fields[name] = value
+
+
+def check_key(cluster):
+    """Checks that a retry gets the first answer from another process, after the death of the first one."""
+    node = cluster.leader()
+    first = cluster.put(node, "/seats/1/reservation/first", "key")
+    cluster.kill_leader()
+    retry = cluster.put(cluster.leader(), "/seats/1/reservation/first", "key")
+    if first[0] != 200 or retry != first:
+        failures.append(f"a request got {first}, and its retry {retry}")
+    if (status := cluster.put(node, "/seats/2/reservation/first", "key")[0]) != 422:
+        failures.append(f"another request with the same key got status {status}")
+    wait_until("the first reservation has ended", lambda: all((cluster.plan(each) or {}).get("reserved") == {} for each in NODES))
+
+
+def check_unit(program):
+    """Runs the command of the unit, with a socket in the place of systemd."""
+    with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        text = (ROOT / "Examples/Servers/seats.service").read_text()
+        text = text.replace("/usr/local/bin/Seats", os.path.abspath(program)).replace("/etc/seats", folder)
+        unit, settings = pathlib.Path(folder, "seats.service"), pathlib.Path(folder, "raft.yaml")
+        unit.write_text(text)
+        if shutil.which("systemd-analyze"):
+            ran = subprocess.run(["systemd-analyze", "verify", "--man=no", unit], capture_output=True, text=True)
+            if ran.returncode or "seats.service" in ran.stderr:
+                failures.append(f"the unit has errors: {ran.stderr}")
+
+        def values(key):
+            return " ".join(re.findall(f"(?m)^{key}=(.*)", text)).split()
+
+        command = values("ExecStart") + ["--host", "127.0.0.1", "--port", str(split(next(free_addresses(28200)))[1])]
+        variables = dict(value.split("=", 1) for value in values("Environment"))
+        variables = os.environ | variables | {"NOTIFY_SOCKET": f"{folder}/notify", "WATCHDOG_USEC": "1000000"}
+        systemd.bind(variables["NOTIFY_SOCKET"])
+        systemd.settimeout(30)
+        valid = f"node: {{ id: 1, data: {folder}/raft }}\nmembers: ['1=unix:{folder}/1.sock']\nbootstrap: true\n"
+
+        settings.write_text(valid + "raft: { heartbeet: 50ms }\n")
+        ran = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=30)
+        if str(ran.returncode) not in values("RestartPreventExitStatus"):
+            failures.append(f"systemd would restart a process with a mistyped setting: {ran}")
+
+        settings.write_text(valid)
+        with subprocess.Popen(command, env=variables, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+            try:
+                missing = {"READY=1", "WATCHDOG=1"}
+                wait_until("systemd is notified",
+                           lambda: missing.difference_update(systemd.recv(4096).decode().split()) or not missing)
+            finally:
+                process.kill()
 
 
 def check_changes(cluster, guests, readers, options):
@@ -194,7 +289,8 @@ def check_changes(cluster, guests, readers, options):
             failures.append(f"no reader has got the acknowledged change {change}")
 
     if guests.latencies:
-        print(f"{len(guests.latencies)} writes, with a median latency of {statistics.median(guests.latencies) * 1000:.1f} ms")
+        print(f"{len(guests.latencies)} writes, {len(guests.retries)} retries,"
+              f" a median latency of {statistics.median(guests.latencies) * 1000:.1f} ms")
     for name, is_follower in [("the leader", False), ("a follower", True)]:
         ends = [(guests.sent[change["guest"]][0], arrival) for change, arrival in changes.values()
                 if change["kind"] == "expired" and guests.sent[change["guest"]][1] == is_follower]
@@ -210,12 +306,17 @@ def check_changes(cluster, guests, readers, options):
         if late[-1] > options.late:
             failures.append(f"a reservation through {name} ended more than {options.late} ms late")
     for reader in readers:
-        print(f"reader {reader.node}: {len(reader.changes)} of {len(changes)} changes, {reader.plans} plans")
+        print(f"reader {reader.name}: {len(reader.changes)} of {len(changes)} changes, {reader.plans} plans,"
+              f" {reader.resumptions} resumptions")
+    if readers[-1].resumptions <= readers[-1].plans:
+        failures.append("the reader that moves between the processes got a plan more often than it resumed")
 
 
 def run(cluster, options):
     wait_until("the cluster is formed", lambda: cluster.terms and all(map(cluster.plan, NODES)))
-    guests, readers = Guests(cluster, options.hold / 1000), [Reader(cluster, node) for node in NODES]
+    check_key(cluster)
+    guests = Guests(cluster, options.hold / 1000)
+    readers = [Reader(cluster, [node]) for node in NODES] + [Reader(cluster, NODES)]
     for reader in readers:
         start(reader.run)
     wait_until("all readers have a plan", lambda: all(reader.plan for reader in readers))
@@ -231,7 +332,7 @@ def run(cluster, options):
     wait_until("all reservations have ended", lambda: (plan := cluster.plan(1)) and not plan["reserved"], guests.hold + 30)
     wait_until("all readers have the right plan", lambda: all(reader.plan == cluster.plan(1) for reader in readers))
     outages = ", ".join(f"{(last - first) * 1000:.0f}" for first, last in cluster.outages)
-    print(f"{options.kills} leaders killed, {len(cluster.terms)} leaders in all; without a leader for {outages or 0} ms")
+    print(f"{len(cluster.outages)} leaders killed, {len(cluster.terms)} leaders in all; without a leader for {outages or 0} ms")
     check_changes(cluster, guests, readers, options)
     # The readers are still connected.
     for node in NODES:
@@ -253,6 +354,7 @@ def main():
     with Seats(options.program, options.hold) as cluster:
         try:
             run(cluster, options)
+            check_unit(options.program)
         except (TimeoutError, subprocess.TimeoutExpired) as error:
             failures.append(str(error))
         if failures:

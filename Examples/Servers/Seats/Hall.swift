@@ -60,6 +60,14 @@ struct Hall: StateMachine, Codable {
     }
 }
 
+// A retry may reach a process with another `--hold`, and is still the same request.
+extension Hall.Command: RetryComparable {
+    var withoutVolatileParts: Self {
+        guard case .reserve(let seat, let guest, _) = self else { return self }
+        return .reserve(seat: seat, guest: guest, hold: .zero)
+    }
+}
+
 /// A change of one seat.
 struct Change: Codable, Equatable {
     enum Kind: String, Codable { case reserved, paid, expired }

@@ -9,6 +9,7 @@ import Tracing
 @main struct Seats: AsyncParsableCommand {
     static let settings = RaftSettings.environment(prefix: "SEATS_RAFT")
 
+    @Option(help: "The address for HTTP.") var host = "127.0.0.1"
     @Option(help: "The port for HTTP.") var port = 8080
     @Option(help: "The time for which a seat is reserved, in milliseconds.") var hold: UInt32 = 30_000
     @Option(help: "A file for the spans of all requests.") var spans: String?
@@ -28,7 +29,8 @@ import Tracing
             SeatsController(hall: node, hold: .milliseconds(hold)).addRoutes(to: router)
             let reporter = Reporter(hall: node) { logger.notice("\($0)") }
 
-            var app = Application(router: router, configuration: .init(address: .hostname(port: port)), logger: logger)
+            let address = BindAddress.hostname(host, port: port)
+            var app = Application(router: router, configuration: .init(address: address), logger: logger)
             app.addServices(node.whileLeading { term in try await reporter.run(in: term) })
             try await app.runService()
         }

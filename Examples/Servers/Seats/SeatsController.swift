@@ -15,22 +15,25 @@ struct SeatsController {
 
     func addRoutes(to router: Router<some RequestContext>) {
         router.get("seats") { _, _ in try await hall.read { SeatingPlan($0) } }
-        router.put("seats/:seat/reservation/:guest") { _, context in
+        router.put("seats/:seat/reservation/:guest") { request, context in
             let (seat, guest) = try seatAndGuest(in: context.parameters)
-            return try await hall.propose(.reserve(seat: seat, guest: guest, hold: hold))
+            let key = try idempotencyKey(of: guest, in: request)
+            return try await hall.propose(.reserve(seat: seat, guest: guest, hold: hold), idempotencyKey: key)
         }
-        router.put("seats/:seat/payment/:guest") { _, context in
+        router.put("seats/:seat/payment/:guest") { request, context in
             let (seat, guest) = try seatAndGuest(in: context.parameters)
-            return try await hall.propose(.pay(seat: seat, guest: guest))
+            let key = try idempotencyKey(of: guest, in: request)
+            return try await hall.propose(.pay(seat: seat, guest: guest), idempotencyKey: key)
         }
         router.get("changes") { request, _ in
             let body = ResponseBody { writer in
                 try await request.body.consumeWithCancellationOnInboundClose { _ in
-                    try await sendChanges(to: &writer)
+                    try await sendChanges(for: request, to: &writer)
                 }
                 try await writer.finish(nil)
             }
-            return Response(status: .ok, headers: [.contentType: "text/event-stream"], body: body)
+            let headers: HTTPFields = [.contentType: "text/event-stream", .cacheControl: "no-cache"]
+            return Response(status: .ok, headers: headers, body: body)
         }
     }
 
@@ -40,18 +43,35 @@ struct SeatsController {
         return (try parameters.require("seat", as: Int.self), guest)
     }
 
-    /// Sends server-sent events: the seating plan, and then each change. After a gap, it sends the plan again.
-    func sendChanges(to writer: inout any ResponseBodyWriter) async throws {
-        try await hall.follow(SeatingPlan.init) { plan in
-            try await writer.write(event("plan", plan))
-        } onOutput: { changes in
-            for change in changes { try await writer.write(event("change", change)) }
+    private func header(_ lowercaseName: String, of request: Request) -> String? {
+        request.headers.first { $0.name.canonicalName == lowercaseName }?.value
+    }
+
+    /// Returns the key of a request. All callers share the cluster's keys, so it begins with the guest's name.
+    private func idempotencyKey(of guest: String, in request: Request) throws -> String? {
+        guard let key = header("idempotency-key", of: request) else { return nil }
+        guard key.utf8.count <= 100 else { throw HTTPError(.badRequest, message: "the idempotency key is too long") }
+        return "\(guest)/\(key)"
+    }
+
+    /// Sends server-sent events: the changes after the reader's last event, or else the plan and the changes after it.
+    ///
+    /// All changes of a command are one event, because they share a position.
+    func sendChanges(for request: Request, to writer: inout any ResponseBodyWriter) async throws {
+        let last = header("last-event-id", of: request).flatMap { FollowPosition($0) }
+        try await hall.follow(SeatingPlan.init, after: last, where: { !$0.isEmpty }) { event, position in
+            let fields =
+                switch event {
+                case .state(let plan): "event: plan\ndata: \(try json(plan))\n"
+                case .output(let changes): "event: changes\ndata: \(try json(changes))\n"
+                case .progress: ""
+                }
+            try await writer.write(ByteBuffer(string: "\(fields)id: \(position)\n\n"))
         }
     }
 
-    private func event(_ name: String, _ value: some Encodable) throws -> ByteBuffer {
-        let json = String(decoding: try JSONEncoder().encode(value), as: UTF8.self)
-        return ByteBuffer(string: "event: \(name)\ndata: \(json)\n\n")
+    private func json(_ value: some Encodable) throws -> String {
+        String(decoding: try JSONEncoder().encode(value), as: UTF8.self)
     }
 }
 
@@ -75,6 +95,7 @@ extension RaftError: @retroactive HTTPResponseError {
         switch refusal(as: SeatError.self) {
         case .noSuchSeat, .notReserved: .notFound
         case .taken: .conflict
+        case nil where code == .idempotencyKeyReused: .unprocessableContent
         case nil: outcome == .rejected ? .serviceUnavailable : .gatewayTimeout
         }
     }

@@ -1,3 +1,4 @@
+import HTTPTypes
 import Hummingbird
 import Logging
 import RaftService
@@ -50,6 +51,7 @@ struct SeatsTests {
         #expect(try await put("/seats/0/reservation/ada") == .notFound)
         #expect(try await put("/seats/best/reservation/ada") == .badRequest)
         #expect(try await put("/seats/7/reservation/" + String(repeating: "a", count: 101)) == .badRequest)
+        #expect(try await put("/seats/7/reservation/ada", key: String(repeating: "k", count: 101)) == .badRequest)
     }
 
     @Test("A guest learns whether a request may have worked, and repeats it without getting more time")
@@ -65,6 +67,23 @@ struct SeatsTests {
         #expect(cluster.machine.bookings.isEmpty)
     }
 
+    @Test("A late retry with a key does not reserve the seat again, also through a process with other options")
+    func retry() async throws {
+        cluster.failure = RaftError(.unknown, "the leader was lost")
+        #expect(try await put("/seats/7/reservation/ada", key: "1") == .gatewayTimeout)
+        cluster.failure = nil
+        cluster.advance(by: .seconds(30))
+        #expect(try await put("/seats/7/reservation/ada", key: "1", hold: 60) == .ok)
+        #expect(cluster.machine.bookings.isEmpty)
+    }
+
+    @Test("A key belongs to one request of one guest")
+    func reusedKey() async throws {
+        #expect(try await put("/seats/7/reservation/ada", key: "1") == .ok)
+        #expect(try await put("/seats/7/payment/ada", key: "1") == .unprocessableContent)
+        #expect(try await put("/seats/8/reservation/bob", key: "1") == .ok)
+    }
+
     @Test("A reader gets the plan, and then each change")
     func changes() async throws {
         _ = try await put("/seats/7/reservation/ada")
@@ -73,9 +92,38 @@ struct SeatsTests {
             _ = try await put("/seats/8/reservation/bob")
             _ = try await put("/seats/8/payment/bob")
             cluster.advance(by: .seconds(30))
-            try await expect("change", Change(number: 2, kind: .reserved, seat: 8, guest: "bob"), in: &events)
-            try await expect("change", Change(number: 3, kind: .paid, seat: 8, guest: "bob"), in: &events)
-            try await expect("change", Change(number: 4, kind: .expired, seat: 7, guest: "ada"), in: &events)
+            try await expect("changes", [Change(number: 2, kind: .reserved, seat: 8, guest: "bob")], in: &events)
+            try await expect("changes", [Change(number: 3, kind: .paid, seat: 8, guest: "bob")], in: &events)
+            try await expect("changes", [Change(number: 4, kind: .expired, seat: 7, guest: "ada")], in: &events)
+        }
+    }
+
+    @Test("A reader that reconnects gets the changes that it has missed, and no event for a command without any")
+    func resuming() async throws {
+        var last: String?
+        try await withReader { events in
+            try await expect("plan", SeatingPlan(lastChange: 0, reserved: [:], paid: [:]), in: &events)
+            _ = try await put("/seats/7/reservation/ada")
+            last = try await expect("changes", [Change(number: 1, kind: .reserved, seat: 7, guest: "ada")], in: &events)
+        }
+        _ = try await put("/seats/7/reservation/ada")
+        _ = try await put("/seats/8/reservation/bob")
+        cluster.advance(by: .seconds(30))
+        try await withReader(after: last) { events in
+            try await expect("changes", [Change(number: 2, kind: .reserved, seat: 8, guest: "bob")], in: &events)
+            let expired = [
+                Change(number: 3, kind: .expired, seat: 7, guest: "ada"),
+                Change(number: 4, kind: .expired, seat: 8, guest: "bob"),
+            ]
+            try await expect("changes", expired, in: &events)
+        }
+    }
+
+    @Test("A reader with an unknown id gets the plan", arguments: ["7", String(repeating: "a", count: 32) + "-1"])
+    func unknownID(id: String) async throws {
+        _ = try await put("/seats/7/reservation/ada")
+        try await withReader(after: id) { events in
+            try await expect("plan", SeatingPlan(lastChange: 1, reserved: [7: "ada"], paid: [:]), in: &events)
         }
     }
 
@@ -92,7 +140,7 @@ struct SeatsTests {
             try await expect("plan", SeatingPlan(lastChange: 0, reserved: [:], paid: [:]), in: &events)
             try await expect("plan", SeatingPlan(lastChange: 2, reserved: [:], paid: [7: "ada"]), in: &events)
             _ = try await put("/seats/8/reservation/bob")
-            try await expect("change", Change(number: 3, kind: .reserved, seat: 8, guest: "bob"), in: &events)
+            try await expect("changes", [Change(number: 3, kind: .reserved, seat: 8, guest: "bob")], in: &events)
         }
     }
 
@@ -143,36 +191,46 @@ struct SeatsTests {
         func finish(_ trailers: HTTPFields?) { events.finish() }
     }
 
-    private func put(_ path: String) async throws -> HTTPResponse.Status {
+    private func request(_ method: HTTPRequest.Method, _ path: String, header: (String, String?)) throws -> Request {
+        var head = HTTPRequest(method: method, scheme: "http", authority: "localhost", path: path)
+        let name = try #require(HTTPField.Name(header.0))
+        head.headerFields[name] = header.1
+        return Request(head: head, body: RequestBody(buffer: ByteBuffer()))
+    }
+
+    private func put(_ path: String, key: String? = nil, hold: Int = 30) async throws -> HTTPResponse.Status {
         let router = Router(context: Context.self)
-        SeatsController(hall: cluster).addRoutes(to: router)
-        let head = HTTPRequest(method: .put, scheme: "http", authority: "localhost", path: path)
-        let request = Request(head: head, body: RequestBody(buffer: ByteBuffer()))
+        SeatsController(hall: cluster, hold: .seconds(hold)).addRoutes(to: router)
+        let request = try request(.put, path, header: ("Idempotency-Key", key))
         return try await router.buildResponder().respond(to: request, context: Context(source: .init())).status
     }
 
     /// Passes the server-sent events of a new reader to `body`.
     /// - Parameter delay: Runs before each event is written.
     private func withReader(
-        delay: @escaping @Sendable () async throws -> Void = {},
+        after lastEventID: String? = nil, delay: @escaping @Sendable () async throws -> Void = {},
         _ body: (inout AsyncStream<String>.Iterator) async throws -> Void
     ) async throws {
         let (stream, continuation) = AsyncStream<String>.makeStream()
+        let request = try request(.get, "/changes", header: ("Last-Event-ID", lastEventID))
         let sending = Task {
             var writer: any ResponseBodyWriter = Writer(events: continuation, delay: delay)
-            try await SeatsController(hall: cluster).sendChanges(to: &writer)
+            try await SeatsController(hall: cluster).sendChanges(for: request, to: &writer)
         }
         defer { sending.cancel() }
         var events = stream.makeAsyncIterator()
         try await body(&events)
     }
 
+    /// Checks the next event, and returns its id.
+    @discardableResult
     private func expect<Value: Decodable & Equatable>(
         _ name: String, _ value: Value, in events: inout AsyncStream<String>.Iterator
-    ) async throws {
+    ) async throws -> String {
         let event = await events.next() ?? ""
-        let head = "event: \(name)\ndata: "
-        try #require(event.hasPrefix(head) && event.hasSuffix("\n\n"), "\(event)")
-        #expect(try JSONDecoder().decode(Value.self, from: Data(event.utf8.dropFirst(head.count))) == value)
+        let fields = try #require(event.wholeMatch(of: /event: (.+)\ndata: (.+)\nid: (.+)\n\n/), "\(event)")
+        #expect(fields.1 == name)
+        #expect(try JSONDecoder().decode(Value.self, from: Data(fields.2.utf8)) == value)
+        return String(fields.3)
     }
 }
