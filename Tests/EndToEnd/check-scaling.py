@@ -102,7 +102,7 @@ class Buyer:
 
 def check_mistakes(cluster):
     ran = cluster.run(4, SEATS_RAFT_RAFT_HEARTBEET="50ms")
-    check("a misspelled variable gets one line with its correction", ran.returncode == 1
+    check("a misspelled variable gets one line with its correction", ran.returncode == 64
           and ran.stderr.count("\n") == 1 and "did you mean SEATS_RAFT_RAFT_HEARTBEAT?" in ran.stderr, ran)
     ran = cluster.run(4, "raft", "check", "--set", "node.zone=a")
     check("raft check names the origin of each setting", ran.returncode == 0 and all(

@@ -29,17 +29,17 @@ struct Hall: StateMachine, Codable {
     }
 
     /// Applies a command. A guest may repeat one: it then changes nothing.
-    mutating func apply(_ command: Command, at entry: EntryPosition) throws -> [Change] {
+    mutating func apply(_ command: Command, at entry: EntryPosition) throws(SeatError) -> [Change] {
         switch command {
         case .reserve(let seat, let guest, let hold):
-            guard Self.seats.contains(seat) else { throw CommandRefused(SeatError.noSuchSeat) }
+            guard Self.seats.contains(seat) else { throw .noSuchSeat }
             if bookings[seat]?.guest == guest { return [] }
-            guard bookings[seat] == nil else { throw CommandRefused(SeatError.taken) }
+            guard bookings[seat] == nil else { throw .taken }
             bookings[seat] = Booking(guest: guest, deadline: entry.time + min(hold, .seconds(3600)))
             return [record(.reserved, seat: seat, guest: guest)]
         case .pay(let seat, let guest):
             guard let booking = bookings[seat], booking.guest == guest, !booking.isOver(at: entry.time) else {
-                throw CommandRefused(SeatError.notReserved)
+                throw .notReserved
             }
             if booking.deadline == nil { return [] }
             bookings[seat]?.deadline = nil

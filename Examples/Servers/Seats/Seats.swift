@@ -21,18 +21,24 @@ import Tracing
 
     func run() async throws {
         if let spans { InstrumentationSystem.bootstrap(try SpanRecorder(file: spans, oneIn: 1)) }
-        let logger = Logger(label: "seats")
-        try await withRaft(Hall(), settings: Self.settings) { node in
-            let router = Router()
-            router.get("readyz") { _, _ in node.readiness.isPassing ? HTTPResponse.Status.ok : .serviceUnavailable }
-            router.add(middleware: TracingMiddleware())
-            SeatsController(hall: node, hold: .milliseconds(hold)).addRoutes(to: router)
-            let reporter = Reporter(hall: node) { logger.notice("\($0)") }
-
-            let address = BindAddress.hostname(host, port: port)
-            var app = Application(router: router, configuration: .init(address: address), logger: logger)
-            app.addServices(node.whileLeading { term in try await reporter.run(in: term) })
-            try await app.runService()
+        do {
+            try await withRaft(Hall(), settings: Self.settings) { node in try await serve(node) }
+        } catch {
+            exitProcess(reporting: error)
         }
+    }
+
+    private func serve(_ node: EmbeddedNode<Hall>) async throws {
+        let logger = Logger(label: "seats")
+        let router = Router()
+        router.get("readyz") { _, _ in node.readiness.isPassing ? HTTPResponse.Status.ok : .serviceUnavailable }
+        router.add(middleware: TracingMiddleware())
+        SeatsController(hall: node, hold: .milliseconds(hold)).addRoutes(to: router)
+        let reporter = Reporter(hall: node) { logger.notice("\($0)") }
+
+        let address = BindAddress.hostname(host, port: port)
+        var app = Application(router: router, configuration: .init(address: address), logger: logger)
+        app.addServices(node.whileLeading { term in try await reporter.run(in: term) })
+        try await app.runService()
     }
 }

@@ -43,7 +43,7 @@ struct SeatsTests {
         var hall = Hall()
         _ = try hall.apply(.reserve(seat: 7, guest: "ada", hold: .seconds(30)), at: EntryPosition(index: 1))
         let late = EntryPosition(index: 2, time: .seconds(30))
-        #expect(throws: CommandRefused(SeatError.notReserved)) { try hall.apply(.pay(seat: 7, guest: "ada"), at: late) }
+        #expect(throws: SeatError.notReserved) { try hall.apply(.pay(seat: 7, guest: "ada"), at: late) }
     }
 
     @Test("Requests for what does not exist are refused")
