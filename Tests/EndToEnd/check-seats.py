@@ -64,6 +64,7 @@ class Seats(Cluster):
         self.command = [program, "--hold", str(hold)]
         self.ports = {node: split(address)[1] for node, address in zip(NODES, free_addresses(28200))}
         self.terms = {}  # the node that has reported in each term, and the time of its first report
+        self.connections = {}  # for each thread and node, because connecting would count as lateness
         self.outages = []  # the start and the end of each time without a leader
 
     def start(self, node):
@@ -101,12 +102,14 @@ class Seats(Cluster):
 
     def put(self, node, path, key):
         """Returns the status, or None without a response, and the changes."""
+        connection = self.connections.setdefault((threading.get_ident(), node), self.connect(node))
         try:
-            with contextlib.closing(self.connect(node)) as connection:
-                connection.request("PUT", path, headers={"Idempotency-Key": key})
-                response = connection.getresponse()
-                return response.status, json.load(response) if response.status == 200 else None
+            connection.request("PUT", path, headers={"Idempotency-Key": key})
+            response = connection.getresponse()
+            body = response.read()
+            return response.status, json.loads(body) if response.status == 200 else None
         except (OSError, http.client.HTTPException):
+            connection.close()
             return None, None
 
     def kill_leader(self):
@@ -237,7 +240,7 @@ def check_key(cluster):
     retry = cluster.put(cluster.leader(), "/seats/1/reservation/first", "key")
     if first[0] != 200 or retry != first:
         failures.append(f"a request got {first}, and its retry {retry}")
-    if (status := cluster.put(node, "/seats/2/reservation/first", "key")[0]) != 422:
+    if (status := cluster.put(cluster.leader(), "/seats/2/reservation/first", "key")[0]) != 422:
         failures.append(f"another request with the same key got status {status}")
     wait_until("the first reservation has ended", lambda: all((cluster.plan(each) or {}).get("reserved") == {} for each in NODES))
 

@@ -32,7 +32,7 @@ private func deposit(_ amount: Int, key: String?, as user: String = "ada", in ba
     return balance
 }
 
-@Suite("Retries with an idempotency key, as the guide shows them (W12)", .timeLimit(.minutes(1)))
+@Suite("Retries with an idempotency key (W12)", .timeLimit(.minutes(1)))
 struct RetryTests {
     private func check(_ bank: some Replicated<Bank>) async throws {
         #expect(try await deposit(5, key: "a", in: bank) == 5)
