@@ -255,12 +255,13 @@ extension Mutation {
     /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
     /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers
     /// and disks. R8 is left out: it limits stale reads, whose answers may have any age. So are the mutations that
-    /// only cost availability.
+    /// only cost availability, and `applyWithOtherBuild`, which `check-versions.py` shows on real builds of SQLite.
     package var isSafety: Bool {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
             .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
             .outrunVeto, .leadWithoutDialling, .skipDiskProbe, .stopForEmptyEntries, .extendRolledBackLogs,
+            .raiseBeforeSwitchIsApplied, .applyWithOtherBuild,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }
