@@ -20,15 +20,19 @@ struct ResumptionTests {
     }
 
     private final class Receipt: Sendable {
-        let command: Int
-        let count: Int
+        private let values: (command: Int, count: Int)
         private let probe: Probe
+        /// The thread sanitizer misses the runtime's ordering if a continuation is resumed before its task suspends.
+        private let isPublished = Atomic(false)
+
+        var command: Int { isPublished.load(ordering: .acquiring) ? values.command : .min }
+        var count: Int { isPublished.load(ordering: .acquiring) ? values.count : .min }
 
         init(command: Int, count: Int, probe: Probe) {
-            self.command = command
-            self.count = count
+            values = (command, count)
             self.probe = probe
             probe.livingOutputs.add(1, ordering: .relaxed)
+            isPublished.store(true, ordering: .releasing)
         }
 
         deinit { probe.livingOutputs.subtract(1, ordering: .relaxed) }
