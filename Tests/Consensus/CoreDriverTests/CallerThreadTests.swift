@@ -131,6 +131,17 @@ struct CallerThreadTests {
         #expect(bench.proposals.values == Array(1...12))
     }
 
+    @Test("A request for the write lock overtakes no command that is gathered (P12, W13)")
+    func writeLock() {
+        resume(tasks: 8)
+        post(0, times: 2)
+        let ticket = WriteLockTicket(
+            WriteLockOptions(), clock: bench.environment.readClock, wake: {}, completion: { _ in })
+        bench.driver.mailbox.post(.writeLock(.requested(ticket)))
+        #expect(append() == 2)
+        ticket.release()
+    }
+
     @Test("Submitted commands make one batch (P12)")
     func pipeline() {
         post(0, times: 100, by: .pipeline)

@@ -123,6 +123,10 @@ final class Mailbox: Job, @unchecked Sendable {
         let mustSchedule: Bool? = state.withLock { state in
             if state.isClosed { return nil }
             state.contents.mail.append((state.contents.messages.count, mail))
+            // The holder of the lock would overtake commands that were submitted before, and are gathered (rule W13).
+            if case .writeLock(.requested) = mail {
+                state.hasUrgentCall = true
+            }
             return state.wake()
         }
         if mustSchedule == true { queue.schedule(self) }
