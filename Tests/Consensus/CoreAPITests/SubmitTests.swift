@@ -23,7 +23,8 @@ struct SubmitTests {
         let cluster = MemoryCluster(isInline: false, options: options)
         try await cluster.form()
         let node = try #require(cluster.nodes[cluster.ids[member]])
-        try await node.waitForLeader()
+        // A member can know the leader before it has the configuration.
+        _ = try await poll("the configuration") { await node.status().membership.isEmpty ? nil : true }
         #expect(try await outputs(of: 2000, on: node) == Array(1...2000))
         #expect(try await node.read { $0.values } == Array(1...2000))
         await cluster.stopAll()
