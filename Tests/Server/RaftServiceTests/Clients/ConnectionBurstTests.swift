@@ -70,7 +70,16 @@ struct ConnectionBurstTests {
         let connects = (0..<Self.clients).map { _ in ClientBootstrap(group: loop).connect(host: host, port: Int(port)) }
         let clients = try await EventLoopFuture.whenAllSucceed(connects, on: loop).get()
         let listener = try await loop.submit { server.hub.value.listener }.get()
-        try #require(await eventually { listener.channels.count == Self.clients })
+        // The listener has a channel before that has its handlers.
+        let areOpen = await eventually {
+            let count = try? await loop.submit {
+                listener.channels.count {
+                    (try? $0.pipeline.syncOperations.handler(type: ServerConnection.self)) != nil
+                }
+            }.get()
+            return count == Self.clients
+        }
+        try #require(areOpen)
 
         let (reads, closes) = (Burst(), Burst())
         try await loop.submit {
