@@ -84,6 +84,7 @@ struct EncodingBuffer: ByteSink, ~Copyable {
     /// Enlarges a block. The C library remaps the pages of a large one, so a state is never in memory twice.
     @inline(never)
     private static func reallocate(_ block: UnsafeMutableRawPointer?, capacity: Int) -> UnsafeMutableRawBufferPointer {
+        // An array traps here too. The capacity follows the bytes that are encoded, and never a length from outside.
         guard let start = realloc(block, capacity) else { fatalError("cannot allocate \(capacity) bytes") }
         return UnsafeMutableRawBufferPointer(start: start, count: capacity)
     }
