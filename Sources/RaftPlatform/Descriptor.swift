@@ -80,6 +80,18 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
         return Array(buffer[..<(try read(into: buffer, at: offset))])
     }
 
+    /// Returns the rest of a file or a pipe; nil if that is more than `limit` bytes.
+    package func readToEnd(atMost limit: Int) throws(Failure) -> [UInt8]? {
+        let chunkBytes = 64 << 10
+        var bytes: [UInt8] = []
+        while true {
+            let chunk = try read(at: nil, count: chunkBytes)
+            bytes += chunk
+            guard bytes.count <= limit else { return nil }
+            guard chunk.count == chunkBytes else { return bytes }
+        }
+    }
+
     // MARK: Writing
 
     package func write(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(Failure) {
