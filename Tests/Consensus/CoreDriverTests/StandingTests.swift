@@ -42,21 +42,31 @@ struct StandingTests {
         seconds: Int, hanging: ManualQueue? = nil, echo: StandingReport.Stamp? = nil,
         obstacle: ForwardingObstacle? = nil
     ) {
-        let environment = bench.environment
         for _ in 0..<10 * seconds {
-            environment.set(environment.now() + 100_000_000)
-            let last = bench.engine.log.last.index
-            let report = StandingReport(
-                sent: StandingReport.Stamp(start: 1, time: environment.now()), echo: echo ?? lastStamp,
-                standing: Standing(of: 2),
-                leading: StandingReport.Leading(term: 2, lastIndex: last, commitIndex: last, assessment: Assessment()))
+            tick(hanging: hanging, echo: echo, obstacle: obstacle)
+        }
+    }
+
+    /// Lets a tenth of a second pass, as `pass` does.
+    private func tick(
+        hanging: ManualQueue? = nil, echo: StandingReport.Stamp? = nil, obstacle: ForwardingObstacle? = nil,
+        hasHeartbeat: Bool = true
+    ) {
+        let environment = bench.environment
+        environment.set(environment.now() + 100_000_000)
+        let last = bench.engine.log.last.index
+        let report = StandingReport(
+            sent: StandingReport.Stamp(start: 1, time: environment.now()), echo: echo ?? lastStamp,
+            standing: Standing(of: 2),
+            leading: StandingReport.Leading(term: 2, lastIndex: last, commitIndex: last, assessment: Assessment()))
+        if hasHeartbeat {
             let beat = Heartbeat(
                 term: 2, attempt: 1, previous: .zero, leaderCommit: .zero, round: 1, obstacle: obstacle)
             bench.receive(.heartbeat(beat))
-            bench.receive(.standing(report))
-            for queue in [environment.driver, environment.storage, environment.machine] where queue !== hanging {
-                queue.run()
-            }
+        }
+        bench.receive(.standing(report))
+        for queue in [environment.driver, environment.storage, environment.machine] where queue !== hanging {
+            queue.run()
         }
     }
 
@@ -135,6 +145,38 @@ struct StandingTests {
         #expect(bench.engine.eligibility.isFit, "it could lead")
         pass(seconds: 1)
         #expect(standing.serves)
+    }
+
+    @Test(
+        "A member that starts does not serve, even for a moment, before its leader confirms the link (H1, W9)",
+        arguments: [ForwardingObstacle.undialled, .unheard])
+    func startsUnlinked(obstacle: ForwardingObstacle) {
+        for _ in 0..<10 {
+            tick(obstacle: obstacle)
+            #expect(!standing.serves)
+        }
+        #expect(bench.driver.status(at: bench.environment.now()).isUnlinked == true)
+        tick()
+        #expect(standing.serves)
+    }
+
+    @Test("A member that has reports but no heartbeat from its leader neither serves nor blames the link (H1, W9)")
+    func beforeHeartbeat() {
+        tick(hasHeartbeat: false)
+        #expect(standing.stores)
+        #expect(!standing.serves)
+        #expect(bench.driver.status(at: bench.environment.now()).isUnlinked == nil)
+        tick()
+        #expect(standing.serves)
+    }
+
+    @Test("A member keeps serving for as long as its commands wait for the link (H1, W9)")
+    func briefObstacle() {
+        pass(seconds: 1)
+        tick(obstacle: .undialled)
+        #expect(standing.serves)
+        pass(seconds: 2, obstacle: .undialled)
+        #expect(!standing.serves)
     }
 
     @Test("A report of a later entry counts even if its echo is not newer (H1)", arguments: [1, 2] as [LogIndex])

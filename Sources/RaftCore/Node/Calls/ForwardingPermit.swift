@@ -37,6 +37,9 @@ struct ForwardingPermit: Sendable {
         return !obstacle.isTransient || hasLasted(timeouts: 2, engine.options) ? obstacle : nil
     }
 
+    /// Returns whether the leader of `term` can connect to this node and hear it; nil before its first heartbeat.
+    func isLinked(in term: Term) -> Bool? { self.term == term ? obstacle?.isMissingLink != true : nil }
+
     /// Returns whether the leader has named an obstacle for this number of election timeouts.
     func hasLasted(timeouts: UInt64, _ options: EngineOptions) -> Bool {
         duration >= timeouts * options.electionTimeout.upperBound

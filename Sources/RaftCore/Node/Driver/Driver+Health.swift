@@ -25,15 +25,19 @@ extension Driver {
 
     /// Updates this node's standing and its assessment of the cluster, and sends the reports that are due.
     func reviewHealth() {
-        let obstacle = calls.forwarder.permit.lastingObstacle(&engine)
-        health.isUnlinked = obstacle?.isMissingLink == true
+        let permit = calls.forwarder.permit
+        let isLinked = engine.role == .leader ? true : permit.isLinked(in: engine.term)
+        // A member that serves keeps its standing for as long as its commands wait for the link. To begin to serve, it
+        // needs the leader's word, or it would attract clients just before it rejects their commands (H1, W9).
+        health.isUnlinked =
+            health.standing.serves ? permit.lastingObstacle(&engine)?.isMissingLink == true : isLinked != true
         for envelope in health.review(&engine, admitsWrites: admitsWrites(), at: now) {
             send(envelope)
         }
         observer.standing = health.standing
         observer.assessment = health.assessment
         observer.probation = health.probation
-        observer.isUnlinked = health.isUnlinked && health.abilities.serves
+        observer.isUnlinked = health.isUnlinked && isLinked == false && health.abilities.serves
         guard !engine.hasFailed else { return }
         let dialledVoters = engine.membership.voters.count { $0 != host.node && engine.hasReached($0) }
         updateCondition {

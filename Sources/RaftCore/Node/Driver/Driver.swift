@@ -278,8 +278,12 @@ package final class Driver: Job, @unchecked Sendable {
         engine.receive(envelope, at: now)
         observeStep(.received(envelope))
         guard engine.leader == envelope.from, engine.term == heartbeat.term else { return }
+        let wasLinked = calls.forwarder.permit.isLinked(in: heartbeat.term)
         calls.forwarder.permit.recordHeartbeat(
             heartbeat, at: now, afterSilence: engine.options.electionTimeout.upperBound)
+        if calls.forwarder.permit.isLinked(in: heartbeat.term) != wasLinked {
+            health.requestReview()
+        }
     }
 
     /// Handles forwarded commands on a leader, or their rejection on the member that has forwarded them.

@@ -37,7 +37,7 @@ final class HealthTracker {
     private(set) var assessment = Assessment()
     private(set) var abilities = Abilities()
     var probation = Probation()
-    /// Whether the leader takes no commands from this node, for lack of a link. Clients must then ask another node.
+    /// Whether the link for forwarded commands is missing, or not confirmed yet. Clients must then ask another node.
     var isUnlinked = false
     private(set) var handoverOffer = HandoverOffer()
     /// The members to which this leader offers a handover.
