@@ -32,7 +32,8 @@ public protocol ChannelProvider: Sendable {
     ///   - initializer: Takes over a channel. Usually called from `channelInitializer`. You may open several channels:
     ///     the first one that is active is used.
     ///   - failed: Receives the error if no connection can be made, or if it closes before the node has taken it over.
-    ///     The node does not retry until then. Call it once, from any thread; it is ignored after the handshake.
+    ///     The node does not retry until then, unless the other node connects to it. Call it once, from any thread; it
+    ///     is ignored after the handshake.
     func connect(
         to address: String, eventLoop: any EventLoop,
         initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>,

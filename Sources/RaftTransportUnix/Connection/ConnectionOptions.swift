@@ -18,6 +18,9 @@ package struct ConnectionOptions: Sendable {
     /// The backoff after the first failed attempt to connect. It doubles with each further one (rule P5).
     package var shortestPause = Duration.milliseconds(20)
     package var longestPause = Duration.seconds(1)
+    /// The time that an attempt to connect still gets once its peer is known to be up. It must be shorter than two
+    /// election timeouts, after which the peer rejects the commands that it cannot forward (rule W9).
+    var attemptGrace = Duration.milliseconds(100)
     /// The bytes of unfinished messages that all connections may hold together, beside one of the largest size. If they
     /// hold more, the connection is closed whose message began first.
     var unfinishedBytes = 64 << 20

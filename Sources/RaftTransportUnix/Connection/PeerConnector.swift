@@ -22,6 +22,11 @@ final class PeerConnector {
     /// The time of the handshake on `connection`. Nil before.
     private var establishedAt: UInt64?
     private var pause: Scheduled<Void>?
+    /// The end of the time that the present round still gets, because the peer is up.
+    private var grace: Scheduled<Void>?
+    /// Whether the peer has shown during this round that it is up. Only the first sign counts, so that two nodes on a
+    /// slow link cannot keep interrupting each other's handshakes.
+    private var hasSeenPeer = false
     /// The position of the address that is tried or used.
     private var position = 0
     private var backoff: Backoff
@@ -111,6 +116,8 @@ final class PeerConnector {
         position += 1
         if !wasEstablished, position < addresses.count { return connect() }
         position = 0
+        grace.take()?.cancel()
+        hasSeenPeer = false
         if !wasEstablished { peers.foundNowhere(id) }
         guard !isStopped, !addresses.isEmpty else { return }
         let delay = Int64(clamping: backoff.next(random: peers.environment.random()))
@@ -125,9 +132,19 @@ final class PeerConnector {
         return MonotonicClock.nanoseconds() - establishedAt >= TimeAmount(peers.options.longestPause).nanoseconds
     }
 
-    /// Cancels the backoff: the peer has connected to this node, or is needed.
+    /// Connects without further delay, because the peer has connected to this node, or has answered a probe.
+    ///
+    /// An attempt that began while the peer was down may hang for seconds: a proxy retries it only after a pause, and
+    /// so does TCP if its packets were dropped. But the attempt may as well be about to succeed, so it gets a moment.
     func peerIsUp() {
-        if pause != nil { connect() }
+        guard establishedAt == nil, !hasSeenPeer else { return }
+        hasSeenPeer = true
+        guard pause == nil else { return connect() }
+        let delay = TimeAmount(peers.options.attemptGrace)
+        grace = peers.eventLoop.assumeIsolated().scheduleTask(in: delay) { [weak self] in
+            guard let self, establishedAt == nil else { return }
+            reconnect()
+        }
     }
 
     /// Replaces the addresses: the peer has moved, this node knows other places to look for it, or the peer was added
@@ -135,7 +152,10 @@ final class PeerConnector {
     func update(_ addresses: [String]) {
         // A replaced member closes its first connection to raise its incarnation. The leader waits only a second.
         backoff.reset()
-        guard addresses != self.addresses else { return peerIsUp() }
+        guard addresses != self.addresses else {
+            if pause != nil { connect() }
+            return
+        }
         self.addresses = addresses
         // A connection to one of the new addresses stays.
         if let present = connection?.address ?? attempt?.address, let place = addresses.firstIndex(of: present) {
@@ -168,6 +188,7 @@ final class PeerConnector {
     }
 
     private func forgetConnection() {
+        grace.take()?.cancel()
         attempt = nil
         connection = nil
         establishedAt = nil

@@ -3,6 +3,7 @@ import NIOPosix
 import RaftCore
 import RaftMembership
 import RaftTracing
+import Synchronization
 import TestHelpers
 import Testing
 
@@ -48,6 +49,41 @@ struct ChannelProviderTests {
         }
     }
 
+    /// Lets its first attempt hang, as a proxy does that has not found the other node: before or after it accepts.
+    final class HangingSockets: ChannelProvider {
+        private let sockets: SocketChannels
+        private let accepts: Bool
+        private let isFirst = Mutex(true)
+
+        init(_ sockets: SocketChannels, accepts: Bool) {
+            self.sockets = sockets
+            self.accepts = accepts
+        }
+
+        func listen(
+            on address: String, eventLoop: any EventLoop,
+            initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
+        ) async throws -> any Channel {
+            try await sockets.listen(on: address, eventLoop: eventLoop, initializer: initializer)
+        }
+
+        func connect(
+            to address: String, eventLoop: any EventLoop,
+            initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>,
+            failed: @escaping @Sendable (any Error) -> Void
+        ) {
+            let hangs = isFirst.withLock { exchange(&$0, with: false) }
+            guard !hangs || accepts else { return }
+            sockets.connect(
+                to: address, eventLoop: eventLoop,
+                initializer: { channel in
+                    channel.eventLoop.makeCompletedFuture {
+                        if hangs { try channel.pipeline.syncOperations.addHandler(HoldingHandler()) }
+                    }.flatMap { initializer(channel) }
+                }, failed: failed)
+        }
+    }
+
     final class FailingHandler: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
 
@@ -88,6 +124,7 @@ struct ChannelProviderTests {
     private func withNodes(
         count: Int = 1, error: TransportError? = nil, makeHandler: (@Sendable () -> HoldingHandler)? = nil,
         isReady: EventLoopFuture<Void>? = nil, options: ConnectionOptions = ConnectionOptions(),
+        makeProvider: ((SocketChannels) -> any ChannelProvider)? = nil,
         _ body: (ChannelTransport, Recorder, MemorySink, TestNode) async throws -> Void
     ) async throws {
         let directory = try TemporaryDirectory()
@@ -97,8 +134,9 @@ struct ChannelProviderTests {
         let sockets = SocketChannels(options: UnixTransportOptions(), tracer: tracer, queue: environment.serialQueue)
         let one = ChannelTransport(
             context: TransportContext(node: 1, tracer: tracer, maximumMessageBytes: 1 << 20),
-            provider: ChangedSockets(
-                sockets: sockets, count: count, error: error, makeHandler: makeHandler, isReady: isReady),
+            provider: makeProvider?(sockets)
+                ?? ChangedSockets(
+                    sockets: sockets, count: count, error: error, makeHandler: makeHandler, isReady: isReady),
             listeningOn: [directory.socket("one")], options: options, environment: environment)
         let recorder = Recorder()
         let member = Member(id: 1, incarnation: 1)
@@ -138,6 +176,18 @@ struct ChannelProviderTests {
             #expect(Array(recorder.reached.keys) == [moved.member])
         }
         await moved.stop()
+    }
+
+    @Test("An attempt that hangs is replaced when the peer connects (P5)", arguments: [false, true])
+    func hangingAttempt(isAccepted: Bool) async throws {
+        var options = ConnectionOptions()
+        options.handshakeTimeout = .seconds(3600)
+        let makeProvider = { HangingSockets($0, accepts: isAccepted) }
+        try await withNodes(options: options, makeProvider: makeProvider) { one, recorder, _, two in
+            two.meet([1: try #require(one.listeningAddresses.first).description])
+            #expect(await eventually { recorder.reached[two.member] != nil })
+            #expect(recorder.dialled.count == 1)
+        }
     }
 
     @Test("An error of a provider's handler, such as TLS, closes the connection and is reported")
