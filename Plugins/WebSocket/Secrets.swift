@@ -91,9 +91,8 @@ final class SecretsFile: Sendable {
 
     /// Returns the secret in the value of a header `Authorization`; nil if it has none of the file.
     func secret(in authorization: String) -> Secret? {
-        let words = authorization.utf8.split(separator: UInt8(ascii: " "), maxSplits: 1)
-        guard words.count == 2, Substring(words[0]).lowercased() == "bearer" else { return nil }
-        let candidate = Array(words[1])
+        guard let token = HTTPSyntax.bearerToken(in: authorization) else { return nil }
+        let candidate = Array(token.utf8)
         return state.withLock { $0.secrets }.filter { $0.matches(candidate) }.first
     }
 

@@ -1,5 +1,6 @@
 #if Etcd
 import NIOCore
+import RaftCore
 
 /// The headers of a request that matter, in either version of HTTP.
 struct RequestHead {
@@ -24,8 +25,8 @@ struct RequestHead {
     mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         var text: String { String(decoding: value, as: UTF8.self) }
         var withoutScheme: String {
-            let isBearer = value.prefix(7).elementsEqual("bearer ".utf8) { $0 | 32 == $1 }
-            return String(decoding: value.dropFirst(isBearer ? 7 : 0), as: UTF8.self)
+            let whole = text
+            return HTTPSyntax.bearerToken(in: whole) ?? whole
         }
         switch name {
         case ":method": verb = "POST" ~= value ? "POST" : text

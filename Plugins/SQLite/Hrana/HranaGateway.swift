@@ -61,14 +61,16 @@ final class HranaGateway: AuthenticatingGateway, RelayingGateway {
 
     /// Returns the role of a request: that of its bearer token, or without one that of its connection.
     func authenticate(_ headers: HTTPHeaders, connectionRole: ClientRole?) throws(HranaError) -> ClientRole {
-        let words = headers.first(name: "authorization")?.split(separator: " ", maxSplits: 1) ?? []
+        let authorization = headers.first(name: "authorization") ?? ""
         let advice = "send the header “Authorization: Bearer TOKEN”"
-        guard words.isEmpty || words[0].lowercased() == "bearer" else { throw HranaError(.unauthorized, advice) }
-        guard words.count == 2 else {
+        guard let token = authorization.isEmpty ? "" : HTTPSyntax.bearerToken(in: authorization) else {
+            throw HranaError(.unauthorized, advice)
+        }
+        guard !token.isEmpty else {
             guard let connectionRole else { throw HranaError(.unauthorized, "the request has no token: \(advice)") }
             return connectionRole
         }
-        guard let role = tokens.withLock({ $0 }).role(of: words[1].drop { $0 == " " }) else {
+        guard let role = tokens.withLock({ $0 }).role(of: token) else {
             throw HranaError(.unauthorized, "the token is unknown: add its hash to the file gateways.hrana.tokens")
         }
         return role

@@ -67,14 +67,14 @@ struct Tokens {
 
     /// Returns the name of an authenticated request's token in the audit log: the first 8 digits of its hash.
     static func name(in headers: HTTPHeaders) -> String? {
-        let words = headers.first(name: "authorization")?.split(separator: " ", maxSplits: 1) ?? []
-        guard words.count == 2 else { return nil }
-        let hash = SHA256.hash(data: Array(words[1].drop { $0 == " " }.utf8))
+        let token = headers.first(name: "authorization").flatMap(HTTPSyntax.bearerToken)
+        guard let token, !token.isEmpty else { return nil }
+        let hash = SHA256.hash(data: Array(token.utf8))
         return "token " + Array(hash).prefix(4).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
     /// Returns the role of a token; nil if it is unknown.
-    func role(of token: Substring) -> ClientRole? {
+    func role(of token: String) -> ClientRole? {
         var hash = SHA256()
         Array(token.utf8).withUnsafeBytes { hash.update(bufferPointer: $0) }
         return roles[hash.finalize().withUnsafeBytes { Array($0) }]
