@@ -72,6 +72,8 @@ final class Call {
     let method: Method
     let format: Format
     let requiresLeader: Bool
+    /// False for a HEAD request.
+    let wantsBody: Bool
     /// The request to `/livez` or `/readyz`; nil for other calls.
     let probe: Probe?
     let connection: Connection
@@ -139,6 +141,7 @@ final class Call {
         method = known ?? .version
         format = head.isGRPC ? .grpc : method.givesStream ? .jsonLines : .json
         requiresLeader = head.requiresLeader
+        wantsBody = head.isGRPC || head.verb != "HEAD"
         probe = method.isPage ? Probe(head.path) : nil
         caller = connection.credentials.caller(withToken: head.token)
         right = method.right

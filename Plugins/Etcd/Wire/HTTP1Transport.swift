@@ -1,6 +1,7 @@
 #if Etcd
 import NIOCore
 import NIOHTTP1
+import RaftCore
 
 /// Serves JSON on HTTP/1, one call at a time.
 final class HTTP1Transport: ChannelDuplexHandler, Transport {
@@ -22,6 +23,17 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
             guard requests - (transport.call?.id ?? 0) <= limit else { return transport.connection.close() }
             context.fireChannelRead(data)
         }
+
+        func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+            guard case .inputClosed? = event as? ChannelEvent else {
+                return context.fireUserInboundEventTriggered(event)
+            }
+            // Only a page is sure to complete. Any other call could wait for ever for a client that has gone.
+            guard let call = transport.call, call.id == requests, call.method.isPage, call.hasAllInput else {
+                return transport.connection.close()
+            }
+            transport.beginShutdown()
+        }
     }
 
     private let connection: Connection
@@ -29,7 +41,6 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
     /// The last call, which may have completed.
     private var call: Call?
     private var version = HTTPVersion.http1_1
-    private var wantsBody = true
     private var isLastCall = false
     private var hasPostponedRead = false
 
@@ -48,17 +59,20 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch Self.unwrapInboundIn(data) {
         case .head(let request):
-            var head = RequestHead(verb: request.method.rawValue, path: request.uri)
+            var head = RequestHead(verb: request.method.rawValue, path: HTTPSyntax.pathAndQuery(of: request.uri))
             for (name, value) in request.headers { head.add(name.lowercased(), value) }
             head.isGRPC = false
             version = request.version
-            wantsBody = request.method != .HEAD
             // HTTP/1.0 has no chunks, so only the end of the connection can end a stream.
             if !request.isKeepAlive || version != .http1_1 { isLastCall = true }
             // After such a request NIO's decoder parses no more, and would gather all further bytes.
             if request.method == .CONNECT || request.headers.contains(name: "upgrade") { isLastCall = true }
             let call = connection.open((call?.id ?? 0) + 1, head)
             self.call = call
+            if call.method.isPage {
+                // A health check may close its sending side, and still expects the response (RFC 9112, 9.6).
+                context.channel.setOption(.allowRemoteHalfClosure, value: true).whenFailure { _ in }
+            }
             if !call.hasEnded, request.headers.first(name: "expect")?.lowercased() == "100-continue" {
                 write(.head(HTTPResponseHead(version: version, status: .continue)))
                 context.flush()
@@ -114,7 +128,7 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
             let size = call.method.givesStream ? bytes.readableBytes : Connection.pieceBytes
             while bytes.readableBytes > 0, let piece = bytes.readSlice(length: min(bytes.readableBytes, size)) {
                 let promise = promise(forWriting: piece.readableBytes, of: call)
-                if wantsBody { write(.body(.byteBuffer(piece)), promise: promise) } else { promise?.succeed() }
+                if call.wantsBody { write(.body(.byteBuffer(piece)), promise: promise) } else { promise?.succeed() }
             }
         }
         guard output.isLast else { return }

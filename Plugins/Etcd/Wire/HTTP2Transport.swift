@@ -126,6 +126,11 @@ final class HTTP2Transport: ChannelDuplexHandler, Transport {
     // MARK: Writing
 
     func write(_ output: Call.Output, of call: Call) {
+        // A client takes a body after HEAD for a violation of the protocol (RFC 9113, 8.1.1).
+        if !call.wantsBody, !output.body.isEmpty {
+            call.handleSent(output.body.reduce(0) { $0 + $1.readableBytes })
+            return write(Call.Output(isFirst: output.isFirst, body: [], isLast: output.isLast), of: call)
+        }
         let id = Int32(call.id)
         let isGRPC = call.format == .grpc
         let wasEmpty = call.stream.isEmpty

@@ -124,7 +124,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !hasLastRequest else { return }
         switch Self.unwrapInboundIn(data) {
-        case .head(let head):
+        case .head(var head):
+            head.uri = HTTPSyntax.pathAndQuery(of: head.uri)
             incoming = makeExchange(head)
             guard case .idle = phase else { return }
             if isAuthenticated { deadline = context.eventLoop.now + limits.transferTimeout }
@@ -161,9 +162,8 @@ final class HTTPConnection: ChannelDuplexHandler {
             guard name != nil else {
                 throw HranaError(.notFound, "this gateway serves Hrana 2 and 3 as JSON: use an http:// or https:// URL")
             }
-            // HAProxy's health check uses OPTIONS by default. A browser's preflight request has an Origin.
-            let methods: [HTTPMethod] = endpoint == nil ? [.GET, .HEAD, .OPTIONS] : [.POST]
-            guard methods.contains(head.method) else {
+            guard endpoint == nil ? HTTPSyntax.healthCheckMethods.contains(head.method.rawValue) : head.method == .POST
+            else {
                 throw HranaError(.methodNotAllowed, endpoint == nil ? "use GET" : "use POST")
             }
             if head.uri.hasPrefix("/health"), !gateway.isReady() {

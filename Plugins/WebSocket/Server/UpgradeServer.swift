@@ -81,22 +81,29 @@ private final class UpgradeResponder: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let channel = context.channel
         guard channel.isActive, case .head(let request) = unwrapInboundIn(data) else { return }
+        let target = HTTPSyntax.pathAndQuery(of: request.uri)
+        let wantsWebSocket = request.headers[canonicalForm: "Upgrade"].contains { $0.lowercased() == "websocket" }
+        // There is no probe of readiness, because a node becomes ready only after the proxy has let the members in.
+        if target.prefix(while: { $0 != "?" }) == "/livez", !wantsWebSocket,
+            HTTPSyntax.healthCheckMethods.contains(request.method.rawValue)
+        {
+            return finish(channel, with: .ok)
+        }
         let admission: WebSocketTransport.Admission
         do {
             admission = try server.router.admit(
-                to: Router.Key(port: server.port, path: request.uri),
+                to: Router.Key(port: server.port, path: target),
                 authorization: request.headers.first(name: "Authorization"), from: channel.remoteAddress?.ipAddress)
         } catch {
-            return reject(channel, with: error == .notAMember ? .unauthorized : .notFound)
+            return finish(channel, with: error == .notAMember ? .unauthorized : .notFound)
         }
-        let wantsWebSocket = request.headers[canonicalForm: "Upgrade"].contains { $0.lowercased() == "websocket" }
         Self.upgrader.buildUpgradeResponse(channel: channel, upgradeRequest: request, initialResponseHeaders: [:])
             .assumeIsolated().whenComplete { [self] result in
                 guard request.method == .GET, wantsWebSocket, case .success(let headers) = result else {
                     server.router.rejections.record(
                         "it requests no WebSocket: the proxy must pass on the headers Upgrade and Connection",
                         from: admission.sender)
-                    return reject(channel, with: .badRequest)
+                    return finish(channel, with: .badRequest)
                 }
                 upgrade(channel, with: Self.response(.switchingProtocols, headers), admission: admission)
             }
@@ -121,7 +128,8 @@ private final class UpgradeResponder: ChannelInboundHandler {
         }
     }
 
-    private func reject(_ channel: any Channel, with status: HTTPResponseStatus) {
+    /// Sends a response without a body, and closes the connection.
+    private func finish(_ channel: any Channel, with status: HTTPResponseStatus) {
         var headers: HTTPHeaders = ["Connection": "close", "Content-Length": "0"]
         if status == .unauthorized { headers.add(name: "WWW-Authenticate", value: "Bearer") }
         channel.writeAndFlush(Self.response(status, headers), promise: nil)

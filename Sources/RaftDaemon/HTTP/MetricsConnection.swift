@@ -1,5 +1,6 @@
 import NIOCore
 import NIOHTTP1
+import RaftCore
 import RaftNetwork
 import RaftPlatform
 import RaftService
@@ -28,8 +29,8 @@ final class MetricsConnection: ChannelInboundHandler {
     private var context: ChannelHandlerContext?
     /// False for a HEAD request, whose response only says how long the body is.
     private var includesBody = true
-    /// Whether the request is for `/livez` or `/readyz`.
-    private var isProbe = false
+    /// The methods that the path of the request accepts.
+    private var allowedMethods = ["GET", "HEAD"]
     private var deadline: Scheduled<Void>?
 
     init(_ connection: Listener.Connection, of server: MetricsServer) {
@@ -75,19 +76,19 @@ final class MetricsConnection: ChannelInboundHandler {
 
     private func serve(_ request: HTTPRequestHead) {
         includesBody = request.method != .HEAD
-        let path = request.path
+        let target = HTTPSyntax.pathAndQuery(of: request.uri)
+        let path = target.prefix { $0 != "?" && $0 != "#" }
         guard ["/", "/cluster.json", "/metrics", "/livez", "/readyz"].contains(path) else {
-            return askGateways(for: String(path + request.uri.drop { $0 != "?" }))
+            return askGateways(for: target)
         }
-        // HAProxy's health check uses OPTIONS by default.
-        isProbe = path == "/livez" || path == "/readyz"
-        guard request.method == .GET || request.method == .HEAD || isProbe && request.method == .OPTIONS else {
-            return answer(.methodNotAllowed, "use GET\n")
+        if path == "/livez" || path == "/readyz" {
+            allowedMethods = HTTPSyntax.healthCheckMethods
         }
+        guard allowedMethods.contains(request.method.rawValue) else { return answer(.methodNotAllowed, "use GET\n") }
         if path == "/livez" { return answer(server.source?.liveness() ?? .starting(isPassing: true)) }
         if path == "/readyz" {
             // A misspelt query must not make the probe weaker.
-            let query = request.uri.drop { $0 != "?" }.dropFirst()
+            let query = target.drop { $0 != "?" }.dropFirst()
             guard query.isEmpty || query == "voter" else {
                 return answer(.badRequest, "unknown query: ask for /readyz or /readyz?voter\n")
             }
@@ -196,7 +197,7 @@ final class MetricsConnection: ChannelInboundHandler {
         ]
         if let policy { headers.add(name: "Content-Security-Policy", value: policy) }
         if status == .methodNotAllowed {
-            headers.add(name: "Allow", value: isProbe ? "GET, HEAD, OPTIONS" : "GET, HEAD")
+            headers.add(name: "Allow", value: allowedMethods.joined(separator: ", "))
         }
         let head = HTTPResponseHead(version: .http1_1, status: status, headers: headers)
         context.write(wrapOutboundOut(.head(head)), promise: nil)
@@ -234,15 +235,6 @@ final class MetricsConnection: ChannelInboundHandler {
 extension RaftProbe {
     fileprivate static func starting(isPassing: Bool) -> RaftProbe {
         RaftProbe(isPassing: isPassing, reason: "the node is starting, and reads its data")
-    }
-}
-
-extension HTTPRequestHead {
-    /// The path of the target, without the query. A target may begin with a scheme and a host (RFC 9112, 3.2.2).
-    fileprivate var path: Substring {
-        let target = uri.prefix { $0 != "?" && $0 != "#" }
-        guard !target.hasPrefix("/"), let scheme = target.firstRange(of: "://") else { return target }
-        return target[scheme.upperBound...].drop { $0 != "/" }
     }
 }
 

@@ -232,6 +232,8 @@ final class ClientStream {
     private(set) var unsent: [Frame] = []
     private var sendWindow = HTTP2Codec.streamWindow
     var received = RequestBuffer()
+    /// The size of all data that has arrived.
+    private(set) var bodyBytes = 0
     private var usedWindow = 0
     private var ending: EtcdError?
     private(set) var hasEnded = false
@@ -284,6 +286,7 @@ final class ClientStream {
     fileprivate func receive(_ frame: Frame) {
         if frame.kind == .data {
             received.append(frame.body)
+            bodyBytes += frame.body.readableBytes
             usedWindow += frame.body.readableBytes
             openWindow()
         } else if frame.kind == .windowUpdate {

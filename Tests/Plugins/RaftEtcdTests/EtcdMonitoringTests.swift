@@ -68,6 +68,52 @@ struct EtcdMonitoringTests {
         }
     }
 
+    @Test(
+        "A health check passes with each method and form of target in HTTP/1",
+        arguments: ["GET", "HEAD", "OPTIONS"], ["/health", "http://a:1/health", "http://a/readyz?verbose"])
+    func healthCheck(method: String, target: String) throws {
+        try EmbeddedGateway.run { gateway, _ in
+            for version in ["HTTP/1.0", "HTTP/1.1"] {
+                let reply = try gateway.connect(http2: false).send("\(method) \(target) \(version)\r\n\r\n")
+                #expect(reply.hasPrefix("\(version) 200 "))
+                #expect(reply.hasSuffix("\r\n\r\n") == (method == "HEAD"))
+            }
+        }
+    }
+
+    @Test(
+        "A response in HTTP/2 has a body unless the method is HEAD",
+        arguments: ["GET", "HEAD", "OPTIONS"], [("/health", "200"), ("/metrics", "200"), ("/other", "404")])
+    func healthCheckInHTTP2(method: String, page: (path: String, status: String)) throws {
+        let metrics = EtcdMetrics(of: "raft_leader_id 1")
+        try EmbeddedGateway.run(with: { $0.metrics = { metrics } }) { gateway, client in
+            let stream = try client.open(
+                "", headers: [":method": method, ":path": page.path, "content-type": "text/plain"])
+            stream.send(bytes: ByteBuffer(), isLast: true)
+            gateway.settle()
+            #expect(client.frames.last { $0.kind == .headers }?.headers[":status"] == page.status)
+            #expect(stream.hasEnded)
+            #expect((stream.bodyBytes == 0) == (method == "HEAD"))
+            #expect(gateway.server.totals.unsentBytes.used == 0)
+        }
+    }
+
+    @Test(
+        "After a client has closed its sending side, a health check is still answered, and other calls are cancelled",
+        arguments: [false, true])
+    func halfClosure(isFollowedByWatch: Bool) throws {
+        try EmbeddedGateway.run { gateway, _ in
+            let client = try gateway.connect(http2: false)
+            let watch = isFollowedByWatch ? "POST /v3/watch HTTP/1.1\r\nContent-Length: 2\r\n\r\n{}" : ""
+            client.socket.pipeline.fireChannelRead(ByteBuffer(string: "GET /health HTTP/1.1\r\n\r\n" + watch))
+            #expect(try client.socket.syncOptions?.getOption(.allowRemoteHalfClosure) == true)
+            client.socket.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+            gateway.settle()
+            #expect(client.text.hasPrefix("HTTP/1.1 200 ") == !isFollowedByWatch)
+            #expect(!client.socket.isActive)
+        }
+    }
+
     @Test("/health and the health service of gRPC follow the node's readiness (H6)")
     func readiness() throws {
         final class Node: Sendable { let isReady = Mutex(false) }

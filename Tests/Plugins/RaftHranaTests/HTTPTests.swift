@@ -120,6 +120,22 @@ struct HTTPTests {
         }
     }
 
+    @Test(
+        "A health check passes with each method, form of target and version",
+        arguments: ["GET", "HEAD", "OPTIONS"])
+    func healthCheck(method: String) async throws {
+        try await serve(isLeader: false) { _, socket in
+            for version in ["HTTP/1.0", "HTTP/1.1"] {
+                for (target, status) in [("/health", 200), ("http://a:1/health", 200), ("http://a/health/leader", 503)]
+                {
+                    let client = try await Client(
+                        of: socket, sending: "\(method) \(target) \(version)\r\n\(Self.last)\r\n")
+                    #expect(try await client.statuses() == [status], "\(target) \(version)")
+                }
+            }
+        }
+    }
+
     @Test("Pipelined requests are answered in order, each with its status, and leave no memory behind")
     func statuses() async throws {
         var limits = Limits()

@@ -53,6 +53,31 @@ struct WebSocketServerTests {
         }
     }
 
+    @Test(
+        "A health check needs no secret, and is not logged",
+        arguments: [
+            "GET /livez HTTP/1.1", "HEAD /livez?a HTTP/1.1", "OPTIONS /livez HTTP/1.0", "GET http://a/livez HTTP/1.1",
+        ])
+    func healthCheck(line: String) async throws {
+        let host = try await TestHost()
+        try await host.withNode { _ in
+            let client = try await RawClient(to: host.port)
+            client.send(Array("\(line)\r\n\r\n".utf8))
+            try await client.waitUntilClosed()
+            #expect(client.status == 200)
+            #expect(!host.log.contains("rejected"))
+        }
+    }
+
+    @Test("A request for a WebSocket may have an absolute target, and is no health check")
+    func targets() async throws {
+        let host = try await TestHost()
+        try await host.withNode { _ async throws in
+            #expect(try await host.request("http://node/raft").status == 101)
+            #expect(try await host.request("/livez", authorization: nil).status == 401)
+        }
+    }
+
     @Test("A member learns that its path is unknown, or that a proxy has dropped the upgrade")
     func mistakes() async throws {
         let host = try await TestHost()
