@@ -24,6 +24,13 @@ struct AddressRepair {
     var configured: [NodeID: [String]] = [:]
     /// The result of the last known attempt to connect to each member.
     private var attempts: [NodeID: Attempt] = [:]
+    /// The recorded addresses of each member when this node last tried them.
+    ///
+    /// A connection can be older than the record, as when founders name each other differently. It then says nothing
+    /// about the recorded addresses.
+    private var tried: [NodeID: [String]] = [:]
+    /// The earliest time at which this node, unless it leads, tries the same recorded addresses of a member again.
+    private var nextRetries: [NodeID: Instant] = [:]
     private(set) var connected: Set<NodeID> = []
     /// Addresses at which members answer, and that are not recorded yet.
     private var found: [NodeID: String] = [:]
@@ -48,7 +55,8 @@ struct AddressRepair {
             guard id != engine.member.id, connected.contains(id) else { return nil }
             // The last attempt may have reached an earlier process of the member.
             guard engine.hasReached(id) else { return id }
-            return attempts[id] == nil || isRecorded(attempts[id], record) ? nil : id
+            guard attempts[id] != nil, tried[id] == record.addresses else { return nil }
+            return isRecorded(attempts[id], record) ? nil : id
         }
     }
 
@@ -68,6 +76,8 @@ struct AddressRepair {
     mutating func disconnected(_ id: NodeID) { connected.remove(id) }
 
     mutating func dialled(_ id: NodeID, at address: String?, _ engine: RaftEngine, now: Instant) {
+        // The transport tries the recorded addresses first.
+        tried[id] = engine.membership.slot(of: id).map { engine.membership.members[$0].addresses }
         if let address {
             attempts[id] = .reached(address)
             nextWarnings[id] = nil
@@ -124,15 +134,18 @@ struct AddressRepair {
         pause = engine.role == .leader ? min(2 * pause, Self.pauses.upperBound) : Self.pauses.lowerBound
     }
 
-    /// Looks for members whose recorded addresses may be wrong: a leader for all of them, any other node only for
-    /// itself. Tries the recorded addresses first.
+    /// Looks for members whose recorded addresses may be wrong. Tries the recorded addresses first.
+    ///
+    /// Only a leader can correct the address of another member. Any other node looks only to keep its status true.
     mutating func check(_ engine: RaftEngine, at now: Instant) {
         isCheckPlanned = false
         found = [:]
         for record in misplaced(engine) {
             let id = record.member.id
             let isOwn = id == engine.member.id
-            guard engine.role == .leader || isOwn && engine.leader != nil else { continue }
+            let isDue = isOwn ? engine.leader != nil : tried[id] != record.addresses || now >= nextRetries[id] ?? now
+            guard engine.role == .leader || isDue else { continue }
+            nextRetries[id] = now + Self.pauses.upperBound
             var candidates = record.addresses
             // A node may be unable to reach itself where others do, as behind NAT. So it does not judge alone.
             if !isOwn || engine.others.isEmpty {
@@ -141,6 +154,9 @@ struct AddressRepair {
             }
             // A clone finds its original at the recorded address, and so never advertises its own.
             _ = transport.findNode(id, at: candidates[...], stopsIfUnresponsive: isOwn) { [mailbox] result in
+                if (try? result.get().address).map(record.addresses.contains) != true {
+                    mailbox.post(.peer(.notFound(id, at: record.addresses)))
+                }
                 switch result {
                 case .success(let found): mailbox.post(.peer(.found(id, at: found.address)))
                 case .failure(let error): if isOwn, !error.isUnresponsive { mailbox.post(.peer(.ownAddressVacated)) }
@@ -149,6 +165,9 @@ struct AddressRepair {
         }
         planCheck(engine, at: now)
     }
+
+    /// Remembers that the check has tried these recorded addresses of a member in vain.
+    mutating func notFound(_ id: NodeID, at recorded: [String]) { tried[id] = recorded }
 
     /// Keeps an address at which the check has found a member.
     /// - Returns: The result of `nextChange`.

@@ -138,6 +138,7 @@ package final class NodeHost: @unchecked Sendable {
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
         case .found(let id, let address): return addresses.found(id, at: address, engine)
+        case .notFound(let id, let recorded): addresses.notFound(id, at: recorded)
         case .foundMoved(let member, let address): return addresses.found(moved: member, at: address, engine)
         case .ownAddressVacated: addresses.advertise(directory: runs.own.directory, engine, at: now)
         case .ownAddressConfirmed(let confirmed, let member): return addresses.confirm(confirmed, by: member, engine)
@@ -171,6 +172,7 @@ package final class NodeHost: @unchecked Sendable {
         if !runs.records.peers.isEmpty { savePeers(.soon, engine) }
         directory.forgetAutomaticIDs(outside: engine.membership)
         transport.updatePeers(peers(engine))
+        addresses.planCheck(engine, at: now)
         namesakeSearch.schedule(among: addresses.configured, engine, at: now)
     }
 

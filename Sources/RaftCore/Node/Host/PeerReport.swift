@@ -17,6 +17,8 @@ enum PeerReport: Sendable {
     case runRemembered
     /// The check has found a member at this address.
     case found(NodeID, at: String)
+    /// The check has tried these recorded addresses of a member in vain.
+    case notFound(NodeID, at: [String])
     /// A member answers at this address, which it has advertised, and at none of its recorded ones.
     case foundMoved(Member, at: String)
     /// No node with this node's id answers at its recorded addresses.
