@@ -119,9 +119,9 @@ struct OptionSources {
 }
 
 extension BidirectionalCollection<UInt8> {
-    /// The text without spaces, tabs and carriage returns at its ends.
+    /// The text without spaces, tabs and line ends at its ends.
     var trimmed: String {
-        let isSpace: (UInt8) -> Bool = { " \t\r".utf8.contains($0) }
+        let isSpace: (UInt8) -> Bool = { " \t\r\n".utf8.contains($0) }
         var rest = drop(while: isSpace)
         while let last = rest.last, isSpace(last) { rest = rest.dropLast() }
         return String(decoding: rest, as: UTF8.self)

@@ -1,4 +1,5 @@
 package import RaftCore
+import RaftPlatform
 
 /// The check of an address that an operator gives a member, in a program that does not know the cluster's transport.
 package enum MemberAddress {
@@ -7,9 +8,10 @@ package enum MemberAddress {
     /// The addresses of a plugin's transport begin with a scheme of their own, such as `wss:`, and stay as they are.
     /// - Throws: `TransportError` if no transport could connect there.
     package static func parse(_ text: String) throws(TransportError) -> String {
+        let text = ValueText.trimmed(text)
         // First, because the other errors quote the address.
         try checkCredentials(in: text)
-        try RaftAddress.checkCharacters(of: text)
+        try RaftAddress.checkTyped(text)
         let builtIn = hasOwnScheme(text) ? nil : try RaftAddress(text)
         guard (builtIn ?? socket(ofURL: text))?.isWildcard != true else {
             throw TransportError(
@@ -22,7 +24,7 @@ package enum MemberAddress {
     ///
     /// Addresses are not confidential: logs, the status and backups have them.
     static func checkCredentials(in text: String) throws(TransportError) {
-        guard !text.hasPrefix("unix:"), text.contains("@") || text.contains("?") else { return }
+        guard !text.lowercased().hasPrefix("unix:"), text.contains("@") || text.contains("?") else { return }
         throw TransportError(
             "an address has a user or a query, which logs would show: remove it, and give secrets to the transport")
     }
@@ -39,5 +41,16 @@ package enum MemberAddress {
     private static func socket(ofURL text: String) -> RaftAddress? {
         let parts = text.split(separator: "/")
         return parts.count > 1 ? try? RaftAddress("tcp:\(parts[1])") : nil
+    }
+}
+
+extension RaftAddress {
+    /// Checks an address of any transport that a person has typed. One that a cluster has recorded is used as it is.
+    package static func checkTyped(_ text: String) throws(TransportError) {
+        try checkCharacters(of: text)
+        guard let problem = ValueText.problem(aboutCharacters: text) ?? ValueText.problem(aboutAddress: text) else {
+            return
+        }
+        throw TransportError("address “\(text)” \(problem)")
     }
 }

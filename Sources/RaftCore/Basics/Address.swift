@@ -9,6 +9,8 @@ import RaftTracing
 /// | `tcp:127.0.0.1:7101` | TCP over IPv4, or to a host name |
 /// | `tcp:[::1]:7101` | TCP over IPv6 |
 ///
+/// The forms of URLs, `tcp://127.0.0.1:7101` and `unix:///run/raftd/1.sock`, mean the same.
+///
 /// An address is a plain value: creating one resolves no name and opens no socket.
 public struct RaftAddress: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
@@ -48,8 +50,10 @@ public struct RaftAddress: Hashable, Sendable {
     public init(_ text: String) throws(TransportError) {
         func wrong(_ why: String) -> TransportError { TransportError("address “\(EscapedText.line(text))” \(why)") }
         try Self.checkCharacters(of: text)
-        if text.hasPrefix("unix:") {
-            let rest = text.dropFirst("unix:".count)
+        let scheme = text.prefix(5).lowercased()
+        if scheme == "unix:" {
+            var rest = text.dropFirst("unix:".count)
+            while rest.hasPrefix("///") { rest = rest.dropFirst(2) }
             let isAbstract = rest.hasPrefix("@")
             let name = String(isAbstract ? rest.dropFirst() : rest)
             guard !name.isEmpty else { throw wrong("has no path: write unix:/path or unix:@name") }
@@ -59,8 +63,9 @@ public struct RaftAddress: Hashable, Sendable {
                         + "use a shorter path")
             }
             kind = isAbstract ? .abstract(name) : .path(name)
-        } else if text.hasPrefix("tcp:") {
-            let rest = text.dropFirst("tcp:".count)
+        } else if scheme.hasPrefix("tcp:") {
+            var rest = text.dropFirst("tcp:".count)
+            if rest.hasPrefix("//") { rest = rest.dropFirst(2).dropLast(rest.hasSuffix("/") ? 1 : 0) }
             guard let colon = rest.lastIndex(of: ":") else { throw wrong("has no port: write tcp:HOST:PORT") }
             let digits = rest[rest.index(after: colon)...]
             guard digits.utf8.allSatisfy({ (48...57).contains($0) }), let port = UInt16(digits) else {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import RaftFiles
+import RaftPlatform
 
 /// `inspect`
 struct InspectCommand: DaemonCommand {
@@ -13,7 +14,7 @@ struct InspectCommand: DaemonCommand {
             Exits 0 if all checksums match, 1 if the directory is corrupt, in use, or not a data directory.
             """)
 
-    @Argument(help: "The data directory of a node with storage lmdb.")
+    @Argument(help: "The data directory of a node with storage lmdb.", transform: ValueText.path)
     var dataDirectory: String?
 
     @OptionGroup var settings: SettingsOptions

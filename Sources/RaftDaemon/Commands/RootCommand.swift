@@ -42,7 +42,6 @@ extension ProgramCommand {
             forms: [
                 "id[=directory]": "the number of a node, such as 2, or with its data, such as 2=/mnt/copy",
                 "moment": "a time with its zone, such as 2027-01-05T14:02Z or 2027-01-05T15:02:07+01:00",
-                "index": "the number of a log entry, as the command log prints it",
             ])
         return advice.line(for: message(for: error), arguments: arguments)
     }
@@ -50,6 +49,10 @@ extension ProgramCommand {
     /// Runs the command that the process was started with. A failure terminates the process with one line and its exit
     /// code.
     static func runProcess(arguments: [String] = Array(CommandLine.arguments.dropFirst())) async {
+        if let position = CommandLine.positionOfInvalidArgument {
+            report("argument \(position) is not valid UTF-8: use a name in UTF-8", by: _commandName)
+            exit(withError: ExitStatus.usage)
+        }
         let command: any DaemonCommand
         do {
             var parsed = try parseAsRoot(arguments)

@@ -1,10 +1,12 @@
 import ArgumentParser
+import RaftPlatform
 
 /// The options that name the configuration file and override settings.
 struct SettingsOptions: ParsableArguments {
     @Option(
         name: .long,
-        help: ArgumentHelp("The configuration file, in YAML. Optional if the variables suffice.", valueName: "file"))
+        help: ArgumentHelp("The configuration file, in YAML. Optional if the variables suffice.", valueName: "file"),
+        transform: ValueText.path)
     var config: String?
 
     @OptionGroup var overrides: OverrideOptions

@@ -1,5 +1,6 @@
 import ArgumentParser
 public import RaftCore
+import RaftPlatform
 import RaftService
 
 /// Runs one of `raftd`'s commands for a stopped node and exits, if the program's first argument is `raft`. Otherwise
@@ -72,7 +73,9 @@ struct EmbeddedRootCommand: ProgramCommand {
 struct EmbeddedNodeOptions: NodeArguments {
     static var program: String { EmbeddedRootCommand._commandName }
 
-    @Option(name: .long, help: ArgumentHelp("A settings file in YAML, in place of the program's.", valueName: "file"))
+    @Option(
+        name: .long, help: ArgumentHelp("A settings file in YAML, in place of the program's.", valueName: "file"),
+        transform: ValueText.path)
     var config: String?
 
     @OptionGroup var overrides: OverrideOptions

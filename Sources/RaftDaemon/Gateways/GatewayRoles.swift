@@ -1,5 +1,6 @@
 import RaftCore
 import RaftNetwork
+import RaftPlatform
 
 /// The settings that give each client of a gateway its role (rule N3).
 ///
@@ -50,9 +51,10 @@ struct GatewayRoles: Equatable, Sendable {
         }
     }
 
-    private static func entry(_ text: String) -> (name: Substring, grant: Grant)? {
+    private static func entry(_ text: String) -> (name: String, grant: Grant)? {
         guard let equals = text.lastIndex(of: "="), equals != text.startIndex else { return nil }
-        return Grant(rawValue: String(text[equals...].dropFirst())).map { (text[..<equals], $0) }
+        let role = ValueText.word(text[equals...].dropFirst(), among: Grant.allCases.map(\.rawValue))
+        return role.flatMap(Grant.init).map { (ValueText.trimmed(text[..<equals]), $0) }
     }
 
     private var rolesKey: String { "\(section).roles" }

@@ -1,4 +1,6 @@
+import RaftClient
 package import RaftMembership
+import RaftPlatform
 
 /// A member in the settings, written as `1=unix:/run/raftd/1.sock`.
 package struct ConfiguredMember: Hashable, Sendable, CustomStringConvertible {
@@ -7,12 +9,10 @@ package struct ConfiguredMember: Hashable, Sendable, CustomStringConvertible {
 
     /// Parses `ID=ADDRESS`, with an id of 1 or more. Returns nil for other text.
     package init?(_ text: String) {
-        guard let equals = text.firstIndex(of: "="), let id = SettingType.integer(String(text[..<equals])),
-            id >= 1,
-            equals != text.index(before: text.endIndex)
-        else { return nil }
-        self.id = NodeID(UInt64(id))
-        address = String(text[text.index(after: equals)...])
+        guard let equals = text.firstIndex(of: "="), let id = NodeID(typed: text[..<equals]) else { return nil }
+        self.id = id
+        address = SettingType.canonical(address: ValueText.trimmed(text[equals...].dropFirst()))
+        if address.isEmpty { return nil }
     }
 
     package var description: String { "\(id)=\(address)" }

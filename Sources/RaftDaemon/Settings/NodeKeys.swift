@@ -2,7 +2,6 @@ import RaftClient
 import RaftCore
 import RaftNetwork
 import RaftPlatform
-import RaftTracing
 
 extension SettingsTable {
     /// Creates the table of the node's own keys and those of the modules.
@@ -93,16 +92,8 @@ extension SettingsTable {
                 "machine.module", .choice(names(.machine)), default: names(.machine).first.map { .text($0) },
                 summary: "The state machine of the cluster"),
             SettingKey(
-                "members",
-                .list(
-                    "a list of ID=ADDRESS, such as 1=unix:/run/raftd/1.sock",
-                    path: { member in
-                        member.firstIndex(of: "=").flatMap {
-                            SettingType.socketPath(in: member[member.index(after: $0)...])
-                        }
-                    }
-                ) { ConfiguredMember($0) == nil ? "does not have the form ID=ADDRESS" : nil },
-                default: [], summary: "The members of a new or restored cluster, and their addresses"),
+                "members", .members, default: [],
+                summary: "The members of a new or restored cluster, and their addresses"),
             SettingKey(
                 "bootstrap", .boolean, default: false,
                 summary: "Form a new cluster from these members at each start without data; in production, run "
@@ -190,7 +181,7 @@ extension SettingsTable {
                 summary: "The sinks for trace records; auto is journald if standard error goes to journald, else "
                     + "stderr"),
             SettingKey(
-                "tracing.level", .choice(TraceLevel.allCases.map(\.name)), default: "info",
+                "tracing.level", .level, default: "info",
                 summary: "The lowest level that is recorded"),
             SettingKey(
                 "metrics.listen", .addresses, default: [],
@@ -209,11 +200,7 @@ extension SettingsTable {
                 "metrics.interval", .duration(in: .milliseconds(100)...hour), default: "10s",
                 summary: "The time between two reports to the backend of swift-metrics, if the program has one"),
             SettingKey(
-                "tracing.modules",
-                .list("a list of MODULE=LEVEL, such as transport=debug") {
-                    ConfiguredLevel($0) == nil ? "does not have the form MODULE=LEVEL" : nil
-                },
-                default: [],
+                "tracing.modules", .moduleLevels, default: [],
                 summary: "The levels of single modules: core, storage, transport, clients, machine, gateways"),
             SettingKey(
                 "tracing.recordsPerSecond", .integer(in: 0...1_000_000_000), default: 5000,

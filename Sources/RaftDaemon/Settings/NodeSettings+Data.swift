@@ -1,6 +1,7 @@
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftTracing
 
 // Settings that the node's data overrules. Nothing here locks or changes a file, so the node may run meanwhile.
 extension NodeSettings {
@@ -13,6 +14,22 @@ extension NodeSettings {
             // A file that cannot be read is no mistake in the settings. Opening the storage reports it.
             guard let mismatch = error as? StorageError, mismatch.code == .foreign else { return }
             throw SettingsProblem("storage.module", mismatch.message)
+        }
+    }
+
+    /// Checks that the node does not leave its data behind under a name with stray characters.
+    func checkForStrayData(from folder: SettingsFolder) throws(SettingsError) {
+        for key in settings.table.keys {
+            guard let entry = settings.entry(key.name), case .text(let path) = entry.value.content,
+                key.type.path(path) != nil
+            else { continue }
+            // While the setting has such characters, even data at the clean path may be outdated.
+            let isNew = key.name == "node.data" && (try? DirectoryOwner(of: DataDirectory(path))) == nil
+            guard isNew || entry.wasTrimmed, let stray = StrayPath.find(for: path, from: folder) else { continue }
+            throw SettingsError(
+                key: key.name, at: entry.origin,
+                "is \(path), but there is data in “\(EscapedText.line(stray))”, whose name has stray characters: if it "
+                    + "is this node's, rename it to \(path), and likewise a .mark beside it; otherwise move it away")
         }
     }
 

@@ -138,6 +138,7 @@ extension NodeSettings {
         let folder = SettingsFolder(of: path)
         for position in sources.indices { try sources[position].resolvePaths(from: folder, table) }
         try self.init(ValidatedSettings(table: table, sources: sources), registry)
+        try checkForStrayData(from: folder)
     }
 
     private init(_ settings: ValidatedSettings, _ registry: ModuleRegistry) throws(SettingsError) {

@@ -59,7 +59,8 @@ public struct RaftSettings: Sendable {
     /// - Throws: `SettingsError`.
     func load(_ registry: ModuleRegistry) throws -> NodeSettings {
         var variables = variables
-        let fileVariable = variablePrefix.flatMap { variables.removeValue(forKey: $0 + "CONFIG") }
+        let fileVariable = variablePrefix.flatMap { variables.removeValue(forKey: $0 + "CONFIG") }.map(
+            ValueText.trimmed)
         let path = fileOption ?? fileVariable ?? file
         // A daemon always reads the variables that begin with its name.
         let readsVariables = variablePrefix != nil || !registry.isEmbedded

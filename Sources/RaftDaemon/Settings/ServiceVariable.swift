@@ -13,7 +13,7 @@ enum ServiceVariable {
             // With a plain number, the variable may be a misspelled setting.
             case "PORT" where rest.count == 1: return value.contains("://")
             case "PORT" where rest.count > 2:
-                return SettingType.integer(rest[1]) != nil && ["TCP", "UDP", "SCTP"].contains(rest[2])
+                return UInt16(rest[1]) != nil && ["TCP", "UDP", "SCTP"].contains(rest[2])
             default: return false
             }
         }

@@ -1,3 +1,5 @@
+import RaftPlatform
+
 /// The declaration of a setting: its name, accepted values, default and meaning. Settings files are validated against
 /// it. The output of `plugins --keys` and the manual page are generated from it.
 public struct SettingKey: Sendable {
@@ -18,7 +20,12 @@ public struct SettingKey: Sendable {
     ) {
         self.name = name
         self.type = type
-        defaultValue = `default`
+        // A default is compared with the values of users, so it needs the same spelling.
+        if case .text(let text) = `default`?.content, let usual = try? type.parse(text) {
+            defaultValue = .text(usual)
+        } else {
+            defaultValue = `default`
+        }
         self.summary = summary
     }
 
@@ -28,32 +35,13 @@ public struct SettingKey: Sendable {
         return String(name[..<point])
     }
 
-    /// Returns the value in `text`, which comes from an environment variable or `--set`. Commas separate the elements
-    /// of a list.
+    /// Returns the value in `text`. Commas separate the elements of a list.
     func value(of text: String) throws(InvalidValue) -> SettingValue {
-        guard type.shape != .list else {
-            let parts = text.isEmpty ? [] : text.split(separator: ",", omittingEmptySubsequences: false)
-            let elements = parts.map(String.init)
-            for (position, element) in elements.enumerated() {
-                if let problem = type.problem(element) {
-                    throw InvalidValue(text: element, problem: problem, element: position)
-                }
-            }
-            return .list(elements)
-        }
-        return try scalar(text)
-    }
-
-    /// Returns the value in `text`. The type of the key must not be a list.
-    func scalar(_ text: String) throws(InvalidValue) -> SettingValue {
-        if let problem = type.problem(text) { throw InvalidValue(text: text, problem: problem) }
-        switch type.shape {
-        case .integer: if let number = SettingType.integer(text) { return .integer(number) }
-        case .boolean: if let flag = SettingType.boolean(text) { return .boolean(flag) }
-        case .text: return .text(text)
-        case .list: break
-        }
-        throw InvalidValue(text: text, problem: "is not a single value")
+        guard type.shape != .list else { return .list(try ValueText.elements(text).map(type.parse)) }
+        let usual = try type.parse(text)
+        if type.shape == .integer, let number = SettingType.integer(usual) { return .integer(number) }
+        if type.shape == .boolean, let flag = ValueText.boolean(usual) { return .boolean(flag) }
+        return .text(usual)
     }
 }
 
@@ -61,8 +49,6 @@ public struct SettingKey: Sendable {
 struct InvalidValue: Error {
     var text: String
     var problem: String
-    /// The position of the element in a list, counted from 0.
-    var element: Int?
 
     /// Returns the error in one line, with the accepted values.
     func message(for key: SettingKey) -> String {

@@ -1,8 +1,12 @@
 import RaftClient
+import RaftCore
 import RaftMembership
 import RaftPlatform
+import RaftTracing
 
 /// The values that a setting accepts.
+///
+/// Every value is trimmed, and one with a control character is rejected. A module reads it in its usual spelling.
 public struct SettingType: Sendable {
     enum Shape: Hashable, Sendable {
         case text, integer, boolean, list
@@ -17,17 +21,29 @@ public struct SettingType: Sendable {
     let path: @Sendable (String) -> Substring?
     /// Whether a file may write the list `[NAME=VALUE]` as `{ NAME: VALUE }`.
     private(set) var isMapping = false
-    /// Whether a file may write the list `[VALUE]` as `VALUE`.
-    private(set) var acceptsScalar = false
+    /// Returns the usual spelling of a text, such as `64MiB` for `64 Mi`, or nil to keep it. Modules see only that.
+    private let canonical: @Sendable (String) -> String?
 
     private init(
         _ shape: Shape, accepted: String, path: @escaping @Sendable (String) -> Substring? = { _ in nil },
+        canonical: @escaping @Sendable (String) -> String? = { $0 },
         problem: @escaping @Sendable (String) -> String?
     ) {
         self.shape = shape
         self.accepted = accepted
         self.path = path
+        self.canonical = canonical
         self.problem = { problem($0) ?? path($0).flatMap(Self.problem(aboutPath:)) }
+    }
+
+    /// Returns a text, or one element of a list, trimmed and in its usual spelling. Each source of settings calls this.
+    func parse(_ given: String) throws(InvalidValue) -> String {
+        let text = ValueText.trimmed(given)
+        let usual = canonical(text) ?? text
+        if let problem = ValueText.problem(aboutCharacters: text) ?? problem(usual) {
+            throw InvalidValue(text: text, problem: problem)
+        }
+        return usual
     }
 
     /// A non-empty string.
@@ -66,29 +82,44 @@ public struct SettingType: Sendable {
         }
     }
 
-    /// `true` or `false`.
+    /// `true` or `false`; also `yes`, `no`, `on`, `off`, `1` and `0`.
     public static let boolean = SettingType(.boolean, accepted: "true or false") {
-        Self.boolean($0) == nil ? "is neither true nor false" : nil
+        ValueText.boolean($0) == nil ? "is neither true nor false" : nil
     }
 
-    /// One of these words.
+    /// One of these words, in any case.
     public static func choice(_ words: [String]) -> SettingType {
-        SettingType(.text, accepted: words.count == 1 ? words[0] : "one of " + words.joined(separator: ", ")) {
-            words.contains($0) ? nil : "is not a valid choice"
-        }
+        SettingType(
+            .text, accepted: words.count == 1 ? words[0] : "one of " + words.joined(separator: ", "),
+            canonical: { ValueText.word($0, among: words) }
+        ) { words.contains($0) ? nil : "is not a valid choice" }
     }
 
     /// One of these words, or a list of them. The value is always a list.
     static func choices(_ words: [String]) -> SettingType {
-        var type = list("one of \(words.joined(separator: ", ")), or a list of them", element: choice(words).problem)
-        type.acceptsScalar = true
-        return type
+        let choice = Self.choice(words)
+        return SettingType(
+            .list, accepted: "one of \(words.joined(separator: ", ")), or a list of them", canonical: choice.canonical,
+            problem: choice.problem)
     }
+
+    /// A trace level.
+    static let level: SettingType = {
+        let choice = Self.choice(TraceLevel.allCases.map(\.name))
+        return SettingType(
+            .text, accepted: choice.accepted, canonical: { TraceLevel($0)?.name }, problem: choice.problem)
+    }()
+
+    /// The trace levels of single modules.
+    static let moduleLevels = SettingType(
+        .list, accepted: "a list of MODULE=LEVEL, such as transport=debug",
+        canonical: { ConfiguredLevel($0)?.description }
+    ) { ConfiguredLevel($0) == nil ? "does not have the form MODULE=LEVEL" : nil }
 
     /// One of these names of modules of a kind.
     static func module(_ kind: RaftModule.Kind, among names: [String]) -> SettingType {
         let choice = Self.choice(names)
-        return SettingType(.text, accepted: choice.accepted) { text in
+        return SettingType(.text, accepted: choice.accepted, canonical: choice.canonical) { text in
             guard let problem = choice.problem(text) else { return nil }
             if let known = KnownModule.all.first(where: { $0.kind == kind && $0.name == text }) {
                 return "is not a module of this program: \(known.advice)"
@@ -99,11 +130,13 @@ public struct SettingType: Sendable {
         }
     }
 
-    /// A duration with its unit, such as `50ms`.
+    /// A duration with its unit, such as `50ms`, `1h30m` or `7d`.
     public static func duration(in range: ClosedRange<Duration>) -> SettingType {
         let bounds = "\(DurationText(range.lowerBound)) to \(DurationText(range.upperBound))"
-        return SettingType(.text, accepted: "a duration from \(bounds), such as 50ms (units ns, us, ms, s, m, h)") {
-            text in
+        return SettingType(
+            .text, accepted: "a duration from \(bounds), such as 50ms (units ns, us, ms, s, m, h, d)",
+            canonical: { DurationText($0)?.description }
+        ) { text in
             guard let duration = DurationText(text) else { return "is not a duration" }
             return range.contains(duration.duration) ? nil : "is out of range"
         }
@@ -111,11 +144,15 @@ public struct SettingType: Sendable {
 
     /// Two durations, the shorter one first.
     static let durationRange = SettingType(
-        .text, accepted: "a range of durations, such as 150ms..300ms (units ns, us, ms, s, m, h)"
+        .text, accepted: "a range of durations, such as 150ms..300ms (units ns, us, ms, s, m, h, d)",
+        canonical: { DurationRangeText($0)?.description }
     ) { DurationRangeText($0) == nil ? "is not a range of durations" : nil }
 
     /// A node's id, or `auto`.
-    static let nodeID = SettingType(.text, accepted: "a whole number from 1, or auto") { text in
+    static let nodeID = SettingType(
+        .text, accepted: "a whole number from 1, or auto",
+        canonical: { Self.integer($0)?.description ?? ValueText.word($0, among: ["auto"]) }
+    ) { text in
         guard let number = Self.integer(text) else { return text == "auto" ? nil : "is not a whole number" }
         return number >= 1 ? nil : "is out of range"
     }
@@ -132,18 +169,30 @@ public struct SettingType: Sendable {
     public static func bytes(in range: ClosedRange<Int>) -> SettingType {
         let bounds = "\(ByteCountText(range.lowerBound)) to \(ByteCountText(range.upperBound))"
         return SettingType(
-            .text, accepted: "a number of bytes from \(bounds), such as 64KiB (units KiB, MiB, GiB)"
-        ) {
-            text in
+            .text, accepted: "a number of bytes from \(bounds), such as 64KiB (units KiB, MiB, GiB)",
+            canonical: { ByteCountText($0)?.description }
+        ) { text in
+            if ByteCountText.isAmbiguous(text) { return "is ambiguous, because its unit may count by 1000 or by 1024" }
             guard let count = ByteCountText(text) else { return "is not a number of bytes" }
             return range.contains(count.bytes) ? nil : "is out of range"
         }
     }
 
     /// A list of addresses, such as `unix:/run/raftd/1.sock` and `tcp:127.0.0.1:7101`.
-    public static let addresses = list(
-        "a list of addresses: unix:/path, unix:@name, tcp:host:port", path: { socketPath(in: $0[...]) }
-    ) { $0.isEmpty ? "is empty" : nil }
+    public static let addresses = SettingType(
+        .list, accepted: "a list of addresses: unix:/path, unix:@name, tcp:host:port",
+        path: { ValueText.socketPath(in: $0[...]) }, canonical: { canonical(address: $0) }
+    ) { $0.isEmpty ? "is empty" : ValueText.problem(aboutAddress: $0) }
+
+    /// A list of members with their addresses.
+    static let members = SettingType(
+        .list, accepted: "a list of ID=ADDRESS, such as 1=unix:/run/raftd/1.sock",
+        path: { member in member.firstIndex(of: "=").flatMap { ValueText.socketPath(in: member[$0...].dropFirst()) } },
+        canonical: { ConfiguredMember($0)?.description }
+    ) { text in
+        guard let member = ConfiguredMember(text) else { return "does not have the form ID=ADDRESS" }
+        return ValueText.problem(aboutAddress: member.address)
+    }
 
     /// A list whose elements are validated by a function.
     /// - Parameters:
@@ -162,34 +211,19 @@ public struct SettingType: Sendable {
         return type
     }
 
-    /// A list whose elements may end in a path.
-    static func list(
-        _ accepted: String, path: @escaping @Sendable (String) -> Substring?,
-        element: @escaping @Sendable (String) -> String?
-    ) -> SettingType {
-        SettingType(.list, accepted: accepted, path: path, problem: element)
-    }
-
-    /// Returns the path in an address such as `unix:1.sock`; nil for other addresses.
-    static func socketPath(in address: Substring) -> Substring? {
-        let path = address.dropFirst("unix:".count)
-        return address.hasPrefix("unix:") && !path.isEmpty && !path.hasPrefix("@") ? path : nil
-    }
+    /// Returns the usual spelling of a socket's address. Any other text is left to the transport.
+    static func canonical(address: String) -> String { (try? RaftAddress(address))?.description ?? address }
 
     /// Returns the mistake in a path that was written for a shell. Without this check, the node would create a
     /// directory with the name `~` or `$HOME`.
     private static func problem(aboutPath path: Substring) -> String? {
+        if let problem = ValueText.problem(aboutPath: path) { return problem }
         if path.hasPrefix("~") { return "has a ~, which only a shell expands: write the absolute path" }
         let hasVariable = zip(path, path.dropFirst()).contains { $0 == "$" && ($1.isLetter || "_{(".contains($1)) }
         return hasVariable ? "has a variable, which only a shell expands: write the absolute path" : nil
     }
 
-    /// Returns the number in a text of digits with or without a minus sign; nil for all other texts.
-    static func integer(_ text: String) -> Int? {
-        let digits = text.hasPrefix("-") ? text.dropFirst() : text[...]
-        guard !digits.isEmpty, digits.utf8.allSatisfy({ (48...57).contains($0) }) else { return nil }
-        return Int(text)
-    }
+    static func integer(_ text: String) -> Int? { ValueText.integer(text, as: Int.self) }
 
     /// Returns the range in a text such as `3..5` or `3`; nil for all other texts.
     static func range(_ text: String) -> ClosedRange<Int>? {
@@ -198,13 +232,5 @@ public struct SettingType: Sendable {
             return nil
         }
         return lower...upper
-    }
-
-    static func boolean(_ text: String) -> Bool? {
-        switch text {
-        case "true", "True", "TRUE": true
-        case "false", "False", "FALSE": false
-        default: nil
-        }
     }
 }

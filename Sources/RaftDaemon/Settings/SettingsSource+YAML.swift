@@ -7,7 +7,7 @@ extension SettingsSource {
         let root: Yams.Node?
         do {
             try Self.checkShape(of: text, path)
-            root = try Parser(yaml: text, resolver: .basic).singleRoot()
+            root = try Self.document(in: text, path)
         } catch let error as SettingsError {
             throw error
         } catch let error as YamlError {
@@ -16,8 +16,22 @@ extension SettingsSource {
             throw SettingsError(at: .file(path, line: 1, column: 1), "is not valid YAML: \(error)")
         }
         // A file may be empty, because all settings can come from other sources.
-        guard let root, !Self.isNull(root) else { return }
+        guard let root else { return }
         try visit(root, section: "", path: path, table: table)
+    }
+
+    /// Returns the only document that is not empty; nil if there is none. Templates leave a `---` at the end.
+    private static func document(in text: String, _ path: String) throws -> Yams.Node? {
+        let parser = try Parser(yaml: text, resolver: .basic)
+        var document: Yams.Node?
+        while let root = try parser.nextRoot() {
+            if isNull(root) { continue }
+            guard document == nil else {
+                throw SettingsError(at: origin(root, path), "a second document begins here: remove the --- before it")
+            }
+            document = root
+        }
+        return document
     }
 
     /// The greatest depth of nested collections. Settings need half of it.
@@ -36,7 +50,7 @@ extension SettingsSource {
         ]
         let other = String(decoding: text.utf8.map { replaced[$0] ?? $0 }, as: UTF8.self)
         do {
-            if let root = try Parser(yaml: other, resolver: .basic).singleRoot() { try checkDepth(of: root, 1, path) }
+            if let root = try document(in: other, path) { try checkDepth(of: root, 1, path) }
         } catch let error as YamlError {
             guard case .scanner(_, _, let mark, _) = error, let sign = character(at: mark, in: text),
                 let part = ["&": "an anchor", "?": "a key with several parts"][sign]
@@ -85,7 +99,11 @@ extension SettingsSource {
                 if let earlier = entries[name] {
                     throw SettingsError(key: name, at: origin, "is given twice, first at \(earlier.origin)")
                 }
-                set(key, try Self.entry(valueNode, key: key, path: path))
+                if case .scalar(let value) = valueNode, !Self.isNull(valueNode) {
+                    try set(key, text: value.string, Self.origin(valueNode, path))
+                } else {
+                    set(key, try Self.entry(valueNode, key: key, path: path))
+                }
             } else if table.isSection(name) {
                 add(section: name)
                 if !Self.isNull(valueNode) { try visit(valueNode, section: name, path: path, table: table) }
@@ -95,6 +113,7 @@ extension SettingsSource {
         }
     }
 
+    /// Returns the entry for a collection.
     private static func entry(
         _ node: Yams.Node, key: SettingKey, path: String
     ) throws(SettingsError) -> Entry {
@@ -103,16 +122,7 @@ extension SettingsSource {
             SettingsError(key: key.name, at: place ?? origin, "\(what); accepted: \(key.type.accepted)")
         }
         switch (node, key.type.shape) {
-        case (.scalar(let scalar), .integer), (.scalar(let scalar), .boolean), (.scalar(let scalar), .text):
-            if isNull(node) { throw wrong("has no value") }
-            if key.type.shape != .text, scalar.style != .plain {
-                throw wrong("“\(scalar.string)” is text, because it is in quotes")
-            }
-            do {
-                return Entry(value: try key.scalar(scalar.string), origin: origin)
-            } catch {
-                throw SettingsError(key: key.name, at: origin, error.message(for: key))
-            }
+        case (.scalar, _): throw wrong("has no value")
         case (.sequence(let sequence), .list):
             var texts: [String] = []
             var origins: [SettingOrigin] = []
@@ -121,11 +131,11 @@ extension SettingsSource {
                 guard case .scalar(let scalar) = element, !isNull(element) else {
                     throw wrong("an element is not text", at: place)
                 }
-                if let problem = key.type.problem(scalar.string) {
-                    let problem = InvalidValue(text: scalar.string, problem: problem)
-                    throw SettingsError(key: key.name, at: place, problem.message(for: key))
+                do {
+                    texts.append(try key.type.parse(scalar.string))
+                } catch {
+                    throw SettingsError(key: key.name, at: place, error.message(for: key))
                 }
-                texts.append(scalar.string)
                 origins.append(place)
             }
             return Entry(value: .list(texts), origin: origin, elements: origins)
@@ -141,12 +151,6 @@ extension SettingsSource {
             var list = try entry(.sequence(.init(elements)), key: key, path: path)
             list.origin = origin
             return list
-        case (.scalar, .list) where key.type.acceptsScalar && !isNull(node):
-            var list = try entry(.sequence(.init([node])), key: key, path: path)
-            list.origin = origin
-            return list
-        case (.scalar(let scalar), .list):
-            throw wrong(isNull(node) ? "has no value" : "“\(scalar.string)” is not a list: write it in [ ]")
         case (.sequence, _): throw wrong("is a list, but must be one value")
         default: throw wrong("is a mapping, but must be one value")
         }

@@ -1,3 +1,5 @@
+import RaftPlatform
+
 /// The settings from one source, such as a file or the environment, checked against the table.
 struct SettingsSource: Sendable {
     /// A value and its place.
@@ -6,6 +8,8 @@ struct SettingsSource: Sendable {
         var origin: SettingOrigin
         /// The place of each element of a list.
         var elements: [SettingOrigin] = []
+        /// Whether the value had whitespace around it.
+        var wasTrimmed = false
     }
 
     private(set) var entries: [String: Entry] = [:]
@@ -43,7 +47,7 @@ struct SettingsSource: Sendable {
                 throw SettingsError(
                     at: origin, "does not have the form KEY=VALUE, as in --set raft.heartbeat=50ms")
             }
-            let name = String(setting[..<equals])
+            let name = ValueText.trimmed(setting[..<equals])
             guard let key = table[name] else {
                 guard table.isSection(name) else {
                     throw SettingsError(at: origin, table.problem(aboutUnknown: name))
@@ -89,6 +93,15 @@ struct SettingsSource: Sendable {
                             + "absolute path"
                     )
                 }
+                guard !whole.unicodeScalars.contains("\u{FFFD}") else {
+                    if origin == .default { return text }
+                    let advice =
+                        access(whole, F_OK) == 0 ? "; and move \(whole), which an earlier release made, there" : ""
+                    throw SettingsError(
+                        key: key.name, at: origin,
+                        "“\(text)” is relative to a directory whose name is not valid UTF-8: rename that directory, or "
+                            + "write another, absolute path\(advice)")
+                }
                 return text[..<path.startIndex] + whole
             }
             switch entry.value.content {
@@ -102,12 +115,15 @@ struct SettingsSource: Sendable {
         }
     }
 
-    private mutating func set(
+    /// Adds the value in a text.
+    mutating func set(
         _ key: SettingKey, text: String, _ origin: SettingOrigin
     ) throws(SettingsError) {
         do {
             let value = try key.value(of: text)
-            set(key, Entry(value: value, origin: origin, elements: value.elements.map { _ in origin }))
+            let elements = value.elements.map { _ in origin }
+            let wasTrimmed = ValueText.trimmed(text) != text
+            set(key, Entry(value: value, origin: origin, elements: elements, wasTrimmed: wasTrimmed))
         } catch {
             throw SettingsError(key: key.name, at: origin, error.message(for: key))
         }

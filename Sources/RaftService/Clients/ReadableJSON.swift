@@ -33,41 +33,15 @@ extension ReadableJSON: Decodable where Value: Decodable {
                 .init(codingPath: decoder.codingPath, debugDescription: "expected \(form)"))
         }
         if Value.self == Date.self {
-            value = try parse(parseDate, expecting: #"a date as in RFC 3339, such as "2030-01-31T12:00:00Z""#)
+            value = try parse(
+                { DateText($0)?.date }, expecting: #"a date as in RFC 3339, such as "2030-01-31T12:00:00Z""#)
         } else if Value.self == Duration.self {
-            value = try parse(parseDuration, expecting: #"a duration with its unit (ms, s, m or h), such as "4s""#)
+            value = try parse(parseDuration, expecting: #"a duration with its unit (ms, s, m, h or d), such as "4s""#)
         } else if Self.isPrimitive {
             value = try decoder.singleValueContainer().decode(Value.self)
         } else {
             value = try Value(from: ReadableDecoder(base: decoder))
         }
-    }
-}
-
-/// Parses a date as in RFC 3339. Foundation alone takes years of any length, and moves 30 February to March.
-private func parseDate(_ given: String) -> Date? {
-    guard given.utf8.count <= 64 else { return nil }
-    func shape(_ text: Substring) -> String { String(text.map { $0.isASCII && $0.isNumber ? "0" : $0 }) }
-    let text = given.uppercased()
-    let time = text.prefix(19)
-    let fraction = text.dropFirst(19).prefix { $0 == "." || $0.isNumber }
-    let zone = text[fraction.endIndex...]
-    let hours = Double(zone.dropFirst().prefix(2)) ?? 0
-    let minutes = Double(zone.suffix(2)) ?? 0
-    let style = Date.ISO8601FormatStyle()
-    guard shape(time) == "0000-00-00T00:00:00", ["Z", "+00:00", "-00:00"].contains(shape(zone)),
-        hours < 24, minutes < 60, fraction.isEmpty || fraction.first == ".", let rest = Double("0\(fraction)"),
-        let date = try? style.parse("\(time)Z"), style.format(date) == "\(time)Z"
-    else { return nil }
-    let offset = hours * 3600 + minutes * 60
-    return date.addingTimeInterval(zone.first == "-" ? offset : -offset).addingTimeInterval(rest)
-}
-
-extension Duration {
-    /// Parses a date as in RFC 3339, to the microsecond.
-    package init?(since1970 text: String) {
-        guard let date = parseDate(text) else { return nil }
-        self = .microseconds(Int64((date.timeIntervalSince1970 * 1e6).rounded()))
     }
 }
 

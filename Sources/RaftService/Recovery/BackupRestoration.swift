@@ -113,7 +113,7 @@ package enum BackupRestoration {
         on node: StoppedNode, backup: String, upTo target: RaftArchive.Target? = nil,
         address: String? = nil, accepting risks: Set<RecoveryRisk> = []
     ) throws -> RestoreReport {
-        if let address { try node.check(address: address) }
+        let address = try address.map(node.checked(address:))
         let directory = try node.directory().path
         var recovery = node.recovery
         if let address { recovery.addresses = [address] }

@@ -2,6 +2,7 @@ package import RaftBackups
 import RaftClient
 import RaftCore
 package import RaftMembership
+import RaftPlatform
 
 /// The work of `recover`: a `RaftRecovery` that also inspects the files, compares the logs of survivors, and reports
 /// what may be lost.
@@ -22,10 +23,11 @@ package final class QuorumRecovery {
         /// Parses `2` or `2=/var/lib/raftd/2`. Returns nil for other text.
         package init?(_ text: String) {
             let sign = text.firstIndex(of: "=")
-            guard let id = UInt64(text[..<(sign ?? text.endIndex)]), id > 0, id < maximumWireValue else { return nil }
-            self.id = NodeID(id)
-            directory = sign.map { String(text[text.index(after: $0)...]) }
-            if directory?.isEmpty == true { return nil }
+            guard let id = NodeID(typed: text[..<(sign ?? text.endIndex)]) else { return nil }
+            self.id = id
+            guard let sign else { return }
+            guard let path = try? ValueText.path(String(text[sign...].dropFirst())), !path.isEmpty else { return nil }
+            directory = path
         }
     }
 
@@ -46,7 +48,7 @@ package final class QuorumRecovery {
             throw DaemonError(
                 .usage, "name every survivor with --survivor, including this one, node \(node.id)")
         }
-        if let address { try node.check(address: address) }
+        let address = try address.map(node.checked(address:))
         for survivor in survivors {
             guard survivor.id != node.id, let path = survivor.directory else { continue }
             try node.readAhead(survivor.id, in: path)

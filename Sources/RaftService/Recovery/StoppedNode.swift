@@ -42,11 +42,13 @@ package struct StoppedNode {
         return directory
     }
 
-    /// Checks a new address of this node.
+    /// Checks a new address of this node, and returns it as a configuration records it.
     /// - Throws: `DaemonError` if it is not valid, or if other nodes cannot connect to it.
-    func check(address: String) throws {
-        do { _ = try MemberAddress.parse(address) } catch { throw DaemonError(.usage, "\(error)") }
+    func checked(address text: String) throws -> String {
+        let address: String
+        do { address = try MemberAddress.parse(text) } catch { throw DaemonError(.usage, "\(error)") }
         try checkWithTransport?(address)
+        return address
     }
 
     /// Returns the user as whom a command must work on the data; nil for the one that it has.

@@ -26,7 +26,7 @@ struct ArchiveCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: "The directory of the archive. It gets a folder for each cluster.")
+    @Argument(help: "The directory of the archive. It gets a folder for each cluster.", transform: ValueText.path)
     var directory: String?
 
     @Option(name: .long, help: ArgumentHelp("The time between two full backups. (default: 1d)", valueName: "time"))
@@ -36,7 +36,7 @@ struct ArchiveCommand: AsyncParsableCommand {
         name: .long,
         help: ArgumentHelp(
             "Keep this number of full backups, and all that a restore needs to go back as many periods of "
-                + "--full-every. (default: 7)", valueName: "number"))
+                + "--full-every. (default: 7)", valueName: "number"), transform: ValueText.number)
     var keep: Int?
 
     @Flag(name: .long, help: "Store only full backups.")

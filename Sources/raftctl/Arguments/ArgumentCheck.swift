@@ -4,16 +4,11 @@ import RaftPlatform
 /// one-letter options such as `-5h`, which it would take for a request for help.
 enum ArgumentCheck {
     static func check() throws {
-        var hasEnded = false
-        for position in 1..<max(1, Int(CommandLine.argc)) {
-            guard let argument = CommandLine.unsafeArgv[position] else { continue }
-            let bytes = UnsafeBufferPointer(start: argument, count: strlen(argument)).map { UInt8(bitPattern: $0) }
-            guard let text = String(validating: bytes, as: UTF8.self) else {
-                throw Failure(
-                    .usage, "argument \(position) is not valid UTF-8: write - and send other bytes to standard input")
-            }
-            hasEnded = hasEnded || text == "--"
-            if hasEnded { continue }
+        if let position = CommandLine.positionOfInvalidArgument {
+            throw Failure(
+                .usage, "argument \(position) is not valid UTF-8: write - and send other bytes to standard input")
+        }
+        for text in CommandLine.arguments.dropFirst().prefix(while: { $0 != "--" }) {
             if text.hasPrefix("-"), !text.hasPrefix("--"), text != "-", text != "-h" {
                 throw Failure(
                     .usage,

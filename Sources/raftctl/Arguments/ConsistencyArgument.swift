@@ -1,5 +1,6 @@
 import ArgumentParser
 import RaftCore
+import RaftPlatform
 
 /// The name of a read consistency.
 struct ConsistencyArgument: ExpressibleByArgument {
@@ -12,7 +13,8 @@ struct ConsistencyArgument: ExpressibleByArgument {
     init(_ guarantee: ReadGuarantee) { self.guarantee = guarantee }
 
     init?(argument: String) {
-        guard let match = Self.known.first(where: { $0.key == argument }) else { return nil }
+        let name = ValueText.word(argument, among: Self.allValueStrings)
+        guard let match = Self.known.first(where: { $0.key == name }) else { return nil }
         self.init(match.value)
     }
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// The option `--expect`.
 struct ExpectationOptions: ParsableArguments {
@@ -18,7 +19,7 @@ struct EntryArgument: ExpressibleByArgument, CustomStringConvertible {
     let id: LogID
 
     init?(argument: String) {
-        let parts = argument.split(separator: "@", omittingEmptySubsequences: false)
+        let parts = ValueText.trimmed(argument).split(separator: "@", omittingEmptySubsequences: false)
         guard parts.count == 2, let index = UInt64(parts[0]), let term = UInt64(parts[1]),
             (1..<maximumWireValue).contains(index), (1..<maximumWireValue).contains(term)
         else { return nil }

@@ -6,6 +6,8 @@ import RaftPlatform
 /// The format of results.
 enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
     case text, json
+
+    init?(argument: String) { self.init(rawValue: ValueText.word(argument, among: Self.allValueStrings) ?? "") }
 }
 
 /// The options that all commands share.
@@ -27,9 +29,12 @@ struct GlobalOptions: ParsableArguments {
     var givenCluster: String?
 
     /// The name of the only cluster that may be asked; nil if it is not known yet.
-    var clusterName: String? {
-        let name = givenCluster ?? getenv("RAFTCTL_CLUSTER").map { String(cString: $0) } ?? ""
-        return name.isEmpty ? nil : name
+    var clusterName: String? { Self.value(givenCluster, or: "RAFTCTL_CLUSTER") }
+
+    /// Returns the trimmed value of an option, or else of its variable; nil if it is empty.
+    private static func value(_ option: String?, or variable: String) -> String? {
+        let text = ValueText.trimmed(option ?? getenv(variable).map { String(cString: $0) } ?? "")
+        return text.isEmpty ? nil : text
     }
 
     /// Makes all further clients of a command stay with a cluster that has answered.
@@ -90,22 +95,18 @@ struct GlobalOptions: ParsableArguments {
         help: ArgumentHelp(
             "Trace the command, and write its spans to this file. The nodes write their spans to their own "
                 + "destinations. The command joins the trace in TRACEPARENT, also without this option.",
-            valueName: "file"))
+            valueName: "file"), transform: ValueText.path)
     var spans: String?
 
     /// Returns the endpoints to ask.
     /// - Throws: `Failure` with the exit code for usage if there are none or one is not a valid address.
     func endpoints() throws(Failure) -> [RaftAddress] {
-        var texts = endpoint
-        let variable = getenv("RAFTCTL_ENDPOINTS")
-        if texts.isEmpty, let variable {
-            texts = String(cString: variable).split(separator: ",").map {
-                String($0.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed())
-            }
-        }
+        let variable = getenv("RAFTCTL_ENDPOINTS").map { String(cString: $0) }
+        let given = endpoint.isEmpty ? variable : endpoint.joined(separator: ",")
+        var texts = ValueText.elements(given ?? "")
         let development = DevelopmentFolder()
-        // A variable that is set but empty is a mistake in a script, which was meant for another cluster.
-        if texts.isEmpty, variable == nil, development.hasNode { texts = ["unix:" + development.clientSocket] }
+        // An empty option or variable is a mistake in a script, which was meant for another cluster.
+        if given == nil, development.hasNode { texts = ["unix:" + development.clientSocket] }
         guard !texts.isEmpty else {
             throw Failure(
                 .usage,
@@ -118,7 +119,7 @@ struct GlobalOptions: ParsableArguments {
     /// Parses client addresses, and drops those that repeat.
     static func addresses(_ texts: [String]) throws(Failure) -> [RaftAddress] {
         var addresses: [RaftAddress] = []
-        for text in texts {
+        for text in texts.map(ValueText.trimmed) {
             guard !text.hasPrefix("http://"), !text.hasPrefix("https://") else {
                 throw Failure(
                     .usage,
@@ -126,6 +127,7 @@ struct GlobalOptions: ParsableArguments {
                         + "clients.listen, as unix:PATH or tcp:HOST:PORT")
             }
             do throws(TransportError) {
+                try RaftAddress.checkTyped(text)
                 let address = try RaftAddress(text)
                 if !addresses.contains(address) { addresses.append(address) }
             } catch {
@@ -138,20 +140,17 @@ struct GlobalOptions: ParsableArguments {
     /// Returns the files with this client's certificate, or nil if it has none.
     /// - Throws: `Failure` with the exit code for usage if one of the files is missing.
     func tls() throws(Failure) -> TLSFiles? {
-        func file(_ option: String?, _ variable: String) -> String? {
-            let path = option ?? getenv(variable).map { String(cString: $0) } ?? ""
-            return path.isEmpty ? nil : path
-        }
         switch (
-            file(certificate, "RAFTCTL_CERTIFICATE"), file(keyFile, "RAFTCTL_KEY"),
-            file(authorities, "RAFTCTL_AUTHORITIES")
+            Self.value(certificate, or: "RAFTCTL_CERTIFICATE"), Self.value(keyFile, or: "RAFTCTL_KEY"),
+            Self.value(authorities, or: "RAFTCTL_AUTHORITIES")
         ) {
         case (nil, nil, nil): return nil
         case (let certificate?, let key?, let authorities?):
-            let revoked = file(revokedKeys, "RAFTCTL_REVOKED_KEYS")?.split(separator: ",").map { String($0) } ?? []
+            let revoked = ValueText.elements(Self.value(revokedKeys, or: "RAFTCTL_REVOKED_KEYS") ?? "")
+                .map(ValueText.trimmed)
             return TLSFiles(
                 certificate: certificate, key: key, authorities: authorities, revokedKeys: revoked,
-                members: file(tlsMembers, "RAFTCTL_TLS_MEMBERS"))
+                members: Self.value(tlsMembers, or: "RAFTCTL_TLS_MEMBERS"))
         default:
             throw Failure(
                 .usage,

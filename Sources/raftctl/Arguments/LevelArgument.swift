@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftPlatform
 import RaftTracing
 
 /// The name of a trace level.
@@ -6,7 +7,7 @@ struct LevelArgument: ExpressibleByArgument {
     let level: TraceLevel
 
     init?(argument: String) {
-        guard let level = TraceLevel(argument) else { return nil }
+        guard let level = TraceLevel(ValueText.trimmed(argument)) else { return nil }
         self.level = level
     }
 

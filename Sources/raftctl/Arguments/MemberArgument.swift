@@ -1,6 +1,5 @@
 import ArgumentParser
 import RaftClient
-import RaftCore
 import RaftMembership
 
 /// A member and its peer address, such as `1=unix:/run/raftd/1.sock`.
@@ -9,11 +8,10 @@ struct MemberArgument: ExpressibleByArgument {
     let address: String
 
     init?(argument: String) {
-        guard let sign = argument.firstIndex(of: "="), let id = UInt64(argument[..<sign]), id > 0,
-            id < maximumWireValue,
+        guard let sign = argument.firstIndex(of: "="), let id = NodeID(typed: argument[..<sign]),
             let address = try? MemberAddress.parse(String(argument[argument.index(after: sign)...]))
         else { return nil }
-        self.id = NodeID(id)
+        self.id = id
         self.address = address
     }
 }

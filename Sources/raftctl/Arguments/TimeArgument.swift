@@ -10,11 +10,7 @@ struct TimeArgument: ExpressibleByArgument, CustomStringConvertible {
 
     /// Returns nil for 0 and for text that is not a duration.
     init?(argument: String) {
-        // Only the periods of an archive are so long that they need days.
-        let days = argument.hasSuffix("d") ? UInt16(argument.dropLast()) : nil
-        guard let text = DurationText(days.map { "\(24 * Int($0))h" } ?? argument), text.nanoseconds > 0 else {
-            return nil
-        }
+        guard let text = DurationText(argument), text.nanoseconds > 0 else { return nil }
         duration = text.duration
     }
 

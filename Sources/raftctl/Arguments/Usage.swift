@@ -1,6 +1,7 @@
 import ArgumentParser
 import RaftClient
 import RaftCore
+import RaftMembership
 import RaftPlatform
 import RaftTracing
 
@@ -25,8 +26,7 @@ extension Raftctl {
     /// How to write each kind of value, by its name in the help.
     private static let forms = [
         "time": "a duration above 0 with its unit (ms, s, m, h or d), such as 30s",
-        "bytes": "a size with its unit (KiB, MiB or GiB), such as 256MiB, or none",
-        "number": "a whole number, such as 10",
+        "bytes": "a size with a binary unit (KiB, MiB or GiB; G and GB are ambiguous), such as 256MiB, or none",
         "revision": "a number from 1, as put prints it",
         "lease": "the hexadecimal number that lease grant or lease list prints",
         "id": "the number of a node, as member list shows it",
@@ -57,7 +57,7 @@ extension Raftctl {
         guard arguments.contains("member") || arguments.contains("bootstrap") else { return nil }
         for argument in arguments {
             let value = argument.trimmingPrefix("--member=")
-            guard let sign = value.firstIndex(of: "="), UInt64(value[..<sign]) != nil else { continue }
+            guard let sign = value.firstIndex(of: "="), NodeID(typed: value[..<sign]) != nil else { continue }
             do { _ = try MemberAddress.parse(String(value[sign...].dropFirst())) } catch { return error.message }
         }
         return nil

@@ -22,7 +22,9 @@ struct BackupCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: "The file to write, or - for standard output. With --verify, the file to read.")
+    @Argument(
+        help: "The file to write, or - for standard output. With --verify, the file to read.", transform: ValueText.path
+    )
     var file: String
 
     @Flag(name: .long, help: "Replace an existing file. Devices, pipes, links and directories are never replaced.")

@@ -86,8 +86,8 @@ struct NodeArgument: ExpressibleByArgument {
     let id: NodeID
 
     init?(argument: String) {
-        guard let id = UInt64(argument), id > 0, id < maximumWireValue else { return nil }
-        self.id = NodeID(id)
+        guard let id = NodeID(typed: argument) else { return nil }
+        self.id = id
     }
 }
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// The command `raftctl skip-entry`.
 struct SkipEntryCommand: AsyncParsableCommand {
@@ -16,7 +17,9 @@ struct SkipEntryCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: "The entry before which the state machines have halted, as raftctl status names it.")
+    @Argument(
+        help: "The entry before which the state machines have halted, as raftctl status names it.",
+        transform: ValueText.number)
     var index: UInt64
 
     @Flag(help: "Skip the entry although a member that is offline or was restarted may have acknowledged it.")

@@ -2,6 +2,7 @@ import ArgumentParser
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftPlatform
 import RaftTracing
 
 /// The command `raftctl trace`.
@@ -32,7 +33,8 @@ struct TraceCommand: AsyncParsableCommand {
 
     @Option(
         name: .long,
-        help: ArgumentHelp("Write each node's events to NODE.trace in this directory.", valueName: "directory"))
+        help: ArgumentHelp("Write each node's events to NODE.trace in this directory.", valueName: "directory"),
+        transform: ValueText.path)
     var save: String?
 
     @Option(

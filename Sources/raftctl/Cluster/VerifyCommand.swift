@@ -27,7 +27,7 @@ struct VerifyCommand: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp(
             "Repair the diverged states from that of this voter, unless another member differs from it too.",
-            valueName: "id"))
+            valueName: "id"), transform: ValueText.number)
     var keep: UInt64?
 
     @Flag(help: "First clear the warnings about repaired states, and allow another repair of each node.")

@@ -1,6 +1,7 @@
 import ArgumentParser
 import RaftClient
 import RaftKeyValue
+import RaftPlatform
 
 /// The command `raftctl get`.
 struct GetCommand: AsyncParsableCommand {
@@ -25,7 +26,9 @@ struct GetCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Read the past, at this revision. (default: the present)", valueName: "revision"))
     var revision: RevisionArgument?
 
-    @Option(help: ArgumentHelp("With --prefix: print only the first keys. (default: all)", valueName: "number"))
+    @Option(
+        help: ArgumentHelp("With --prefix: print only the first keys. (default: all)", valueName: "number"),
+        transform: ValueText.number)
     var limit: Int?
 
     @Flag(help: "With --prefix: print no values.")

@@ -1,12 +1,13 @@
 import ArgumentParser
 import RaftKeyValue
+import RaftPlatform
 
 /// The number of a lease, in hexadecimal.
 struct LeaseArgument: ExpressibleByArgument {
     let id: LeaseID
 
     init?(argument: String) {
-        guard let number = Int64(argument, radix: 16), number != 0 else { return nil }
+        guard let number = Int64(ValueText.trimmed(argument), radix: 16), number != 0 else { return nil }
         id = LeaseID(rawValue: number)
     }
 }
@@ -16,7 +17,7 @@ struct RevisionArgument: ExpressibleByArgument {
     let revision: Revision
 
     init?(argument: String) {
-        guard let number = Revision(argument), number > 0 else { return nil }
+        guard let number = ValueText.integer(argument, as: Revision.self), number > 0 else { return nil }
         revision = number
     }
 }

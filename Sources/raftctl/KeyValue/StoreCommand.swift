@@ -66,7 +66,9 @@ struct StoreCommand: AsyncParsableCommand {
             help: ArgumentHelp("The size of a value, and of a request to a gateway: up to 10MiB.", valueName: "bytes"))
         var requestSize: Limit<ByteCountText>?
 
-        @Option(help: ArgumentHelp("The operations in a list of a transaction: up to 10000.", valueName: "number"))
+        @Option(
+            help: ArgumentHelp("The operations in a list of a transaction: up to 10000.", valueName: "number"),
+            transform: ValueText.number)
         var operations: Int?
 
         func run() async throws {
@@ -130,7 +132,7 @@ struct StoreCommand: AsyncParsableCommand {
 
         init?(argument: String) {
             value = Value(argument)
-            guard value != nil || argument == "none" else { return nil }
+            guard value != nil || ValueText.word(argument, among: ["none"]) != nil else { return nil }
         }
     }
 }

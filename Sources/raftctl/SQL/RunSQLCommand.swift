@@ -32,7 +32,9 @@ struct RunSQLCommand: AsyncParsableCommand {
                 + "begins with a dash.", valueName: "sql"))
     var words: [String] = []
 
-    @Option(help: ArgumentHelp("Read the statements from a file. All arguments are values then.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp("Read the statements from a file. All arguments are values then.", valueName: "file"),
+        transform: ValueText.path)
     var file: String?
 
     @Option(help: ArgumentHelp("The value of the parameter :NAME. May be repeated.", valueName: "name=value"))
@@ -40,7 +42,9 @@ struct RunSQLCommand: AsyncParsableCommand {
 
     @OptionGroup var freshness: FreshnessOptions
 
-    @Option(help: ArgumentHelp("Write the database to a new file that sqlite3 can open.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp("Write the database to a new file that sqlite3 can open.", valueName: "file"),
+        transform: ValueText.path)
     var export: String?
 
     func validate() throws {

@@ -15,6 +15,11 @@ struct AddressTests {
     }
 
     @Test(
+        "The form of a URL means the same",
+        arguments: [("tcp://a:1", "tcp:a:1"), ("TCP://[::1]:1/", "tcp:[::1]:1"), ("unix:///run/a", "unix:/run/a")])
+    func url(text: String, same: String) throws { #expect(try RaftAddress(text).description == same) }
+
+    @Test(
         "Host, port and path can be read",
         arguments: [
             ("tcp:127.0.0.1:7101", "127.0.0.1", 7101, nil), ("tcp:[::1]:0", "::1", 0, nil),

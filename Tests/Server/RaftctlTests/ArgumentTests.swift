@@ -1,6 +1,7 @@
 import ArgumentParser
 import RaftCore
 import RaftMembership
+import RaftPlatform
 import TestHelpers
 import Testing
 
@@ -93,6 +94,33 @@ struct ArgumentTests {
         let failure = #expect(throws: Failure.self) { try get("get", "k", "--certificate", "c.pem").global.tls() }
         #expect(failure?.status == .usage)
         #expect(failure?.message.contains("--key") == true && failure?.message.contains("RAFTCTL_KEY") == true)
+    }
+
+    @Test("Options take the spellings that settings take")
+    func spellings() throws {
+        let read = try get(
+            "get", "k", "--prefix", "--limit", "1_000\r", "--output", "JSON", "--timeout", "1m30s", "--cluster", "a\r",
+            "--endpoint", "unix:///a, tcp://b:1,")
+        #expect(read.limit == 1000)
+        #expect(read.global.output == .json)
+        #expect(read.global.timeout.duration == .seconds(90))
+        #expect(read.global.clusterName == "a")
+        #expect(try read.global.endpoints().map(\.description) == ["unix:/a", "tcp:b:1"])
+        let limits = try Raftctl.parseAsRoot(["store", "limits", "--history-age", "1d", "--size", "2Gi"])
+        #expect((limits as? StoreCommand.Limits)?.historyAge?.value?.duration == .seconds(86_400))
+        #expect((limits as? StoreCommand.Limits)?.size?.value?.bytes == 2 << 30)
+        #expect(MemberArgument(argument: "4 = tcp://b:1\r")?.address == "tcp:b:1")
+        #expect(throws: Failure.self) { try get("get", "k", "--endpoint", "unix:/a unix:/b").global.endpoints() }
+    }
+
+    @Test("The path of an archive is trimmed, unless the archive exists under the untrimmed name")
+    func archivePath() throws {
+        let directory = try TemporaryDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let arguments = ["archive", directory.path + "/a\r"]
+        #expect((try Raftctl.parseAsRoot(arguments) as? ArchiveCommand)?.directory == directory.path + "/a")
+        try #require(mkdir(arguments[1], 0o700) == 0)
+        #expect(throws: (any Error).self) { try Raftctl.parseAsRoot(arguments) }
     }
 
     @Test("An endpoint that is not a valid address is a usage error with one line")

@@ -145,7 +145,7 @@ struct OutputTests {
     func times(_ text: String) {
         #expect(TimeArgument(argument: text)?.description == text)
         for wrong in [
-            "0s", "5", "s", "-1s", "5 s", "99999999999999999999s", "5000000000h", "1.s", ".5s", "1.2.3s", "0.5ns",
+            "0s", "5", "s", "-1s", "1M", "99999999999999999999s", "5000000000h", "1.s", "1h30", "1.2.3s", "0.5ns",
         ] {
             #expect(TimeArgument(argument: wrong) == nil)
         }
@@ -167,7 +167,7 @@ struct OutputTests {
     @Test(
         "A mistaken address is not taken for one of a plugin",
         arguments: [
-            "node4:7101", "10.0.0.4:7101", "[::1]:7101", "tcp://node4:7101", "TCP:node4:7101", "wss:", "tcp:0.0.0.0:1",
+            "node4:7101", "10.0.0.4:7101", "[::1]:7101", "tcp://node4", "unix:/a 5=unix:/b", "wss:", "tcp:0.0.0.0:1",
             "ws://0.0.0.0:80/raft", "wss://a/\u{1B}[2J",
         ])
     func mistakenAddress(address: String) { #expect(MemberArgument(argument: "4=\(address)") == nil) }

@@ -21,7 +21,7 @@ package struct LogCommand<Node: NodeArguments>: RecoveryCommand {
 
     @OptionGroup var arguments: Node
 
-    @Argument(help: "The directory of raftctl archive, or the folder of one cluster in it.")
+    @Argument(help: "The directory of raftctl archive, or the folder of one cluster in it.", transform: ValueText.path)
     var archive: String
 
     @Option(help: ArgumentHelp("Begin at this time, such as 2027-01-05T14:00Z.", valueName: "moment"))
@@ -69,7 +69,7 @@ package struct ReplayCommand<Node: NodeArguments>: RecoveryCommand {
 
     @OptionGroup var arguments: Node
 
-    @Argument(help: "The directory of raftctl archive, or the folder of one cluster in it.")
+    @Argument(help: "The directory of raftctl archive, or the folder of one cluster in it.", transform: ValueText.path)
     var archive: String
 
     package init() {}
@@ -87,15 +87,13 @@ package struct ReplayCommand<Node: NodeArguments>: RecoveryCommand {
     }
 }
 
-/// A time as in RFC 3339, whose seconds may be left out. It needs a zone, because a wrong guess would cost hours of
-/// writes.
+/// A time with its zone, such as `2027-01-05T14:02Z`.
 struct MomentArgument: ExpressibleByArgument {
     /// The time since 1970.
     let time: Duration
 
     init?(argument: String) {
-        let withSeconds = "\(argument.prefix(16)):00\(argument.dropFirst(16))"
-        guard let time = Duration(since1970: argument) ?? Duration(since1970: withSeconds) else { return nil }
-        self.time = time
+        guard let text = DateText(argument) else { return nil }
+        time = text.since1970
     }
 }

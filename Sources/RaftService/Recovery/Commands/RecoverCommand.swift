@@ -2,6 +2,7 @@ package import ArgumentParser
 import RaftBackups
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// `recover`
 package struct RecoverCommand<Node: NodeArguments>: RecoveryCommand {
@@ -79,7 +80,8 @@ struct RiskArgument: ExpressibleByArgument {
     let risk: RecoveryRisk
 
     init?(argument: String) {
-        guard let risk = Self.all.first(where: { $0.description == argument }) else { return nil }
+        let name = ValueText.word(argument, among: Self.allValueStrings)
+        guard let risk = Self.all.first(where: { $0.description == name }) else { return nil }
         self.risk = risk
     }
 

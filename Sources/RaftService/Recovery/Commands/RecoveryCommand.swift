@@ -1,5 +1,6 @@
 package import ArgumentParser
 package import RaftCore
+import RaftPlatform
 
 /// The arguments from which a program finds its node.
 package protocol NodeArguments: ParsableArguments {
@@ -31,4 +32,6 @@ extension RecoveryCommand {
 /// The format of a command's report.
 enum ReportFormat: String, ExpressibleByArgument, CaseIterable {
     case text, json
+
+    init?(argument: String) { self.init(rawValue: ValueText.word(argument, among: Self.allValueStrings) ?? "") }
 }

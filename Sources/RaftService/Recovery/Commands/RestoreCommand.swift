@@ -2,6 +2,7 @@ package import ArgumentParser
 import RaftBackups
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// `restore`
 package struct RestoreCommand<Node: NodeArguments>: RecoveryCommand {
@@ -29,10 +30,12 @@ package struct RestoreCommand<Node: NodeArguments>: RecoveryCommand {
             The backup file, from raftctl backup; the directory of raftctl archive; a file snapshot-… of a data \
             directory that is lost; an SQLite database, for a state machine that has one; or a snapshot of etcd, for a \
             daemon with etcd's API. With -, a file is read from standard input.
-            """)
+            """, transform: ValueText.path)
     var backup: String
 
-    @Option(help: ArgumentHelp("With an archive: exclude this entry and all later ones.", valueName: "index"))
+    @Option(
+        help: ArgumentHelp("With an archive: exclude this entry and all later ones.", valueName: "index"),
+        transform: ValueText.number)
     var before: UInt64?
 
     @Option(

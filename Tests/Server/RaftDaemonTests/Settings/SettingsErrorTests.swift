@@ -27,10 +27,9 @@ struct SettingsErrorTests {
             Mistake("raft: { snapshot_entries: 5 }", at: "3:9", "did you mean raft.snapshotEntries?"),
             Mistake("heartbeat: 50ms", at: "3:1", "did you mean raft.heartbeat?"),
             Mistake("raft: { x: 1 }", at: "3:9", "unknown key raft.x", "accepted here: heartbeat"),
-            Mistake("cluster: \"a\\x1b[31m\"", at: "3:10", "“a [31m” is not a valid name"),
+            Mistake("cluster: \"a\\x1b[31m\"", at: "3:10", "“a [31m” has the invisible character U+001B"),
             Mistake("zzzz: 1", at: "3:1", "unknown key zzzz", "accepted here: cluster"),
             Mistake("bootstrap: perhaps", at: "3:12", "bootstrap", "“perhaps”", "true or false"),
-            Mistake("bootstrap: \"true\"", at: "3:12", "bootstrap", "“true” is text", "true or false"),
             Mistake("bootstrap:", at: "3:11", "bootstrap", "has no value"),
             Mistake(
                 "raft: { maximumSessions: many }", at: "3:26", "raft.maximumSessions", "“many” is not a whole number"),
@@ -40,15 +39,16 @@ struct SettingsErrorTests {
             Mistake("raft: { maximumSessions: [1] }", at: "3:26", "is a list, but must be one value"),
             Mistake("raft: { maximumSessions: { a: 1 } }", at: "3:26", "is a mapping, but must be one value"),
             Mistake("raft: { heartbeat: 50 }", at: "3:20", "raft.heartbeat", "“50” is not a duration", "such as 50ms"),
-            Mistake("raft: { heartbeat: 50 ms }", at: "3:20", "“50 ms” is not a duration"),
+            Mistake("raft: { heartbeat: 1M }", at: "3:20", "“1M” is not a duration"),
             Mistake("raft: { heartbeat: 99999999999999999999h }", at: "3:20", "is not a duration"),
             Mistake("raft: { heartbeat: 2h }", at: "3:20", "is out of range", "from 1ms to 1h"),
             Mistake("raft: { election: 300ms..150ms }", at: "3:19", "is not a range of durations", "150ms..300ms"),
             Mistake("raft: { election: 60ms..90ms }", at: "3:19", "raft.election", "twice the heartbeat"),
             Mistake("raft: { scrubInterval: 5ms }", at: "3:24", "raft.scrubInterval", "at least 1s"),
-            Mistake("raft: { cacheBytes: 1MB }", at: "3:21", "is not a number of bytes", "KiB, MiB, GiB"),
+            Mistake("raft: { cacheBytes: 1MB }", at: "3:21", "is ambiguous", "KiB, MiB, GiB"),
+            Mistake("raft: { cacheBytes: much }", at: "3:21", "is not a number of bytes"),
             Mistake("raft: 5", at: "3:7", "raft", "must have keys with values", "heartbeat"),
-            Mistake("clients: { listen: unix:/c }", at: "3:20", "clients.listen", "is not a list: write it in [ ]"),
+            Mistake("clients: { listen: file:/x }", at: "3:20", "clients.listen", "file:/x"),
             Mistake("clients: { listen: [unix:/c, file:/x] }", at: "3:30", "clients.listen", "file:/x"),
             Mistake(
                 "clients: { listen: ['tcp:0.0.0.0:1'] }", at: "3:21", "clear text", "anybody on the network",
@@ -77,7 +77,7 @@ struct SettingsErrorTests {
             Mistake("cluster: &name demo", at: "3:10", "& begins an anchor, which is not supported"),
             Mistake("cluster: *name", at: "3:10", "is not valid YAML"),
             Mistake("cluster: @name", at: "3:10", "is not valid YAML"),
-            Mistake("--- \na: b", at: "3:1", "is not valid YAML"),
+            Mistake("--- \na: b", at: "4:1", "a second document begins here"),
         ])
     func file(_ mistake: Mistake) throws {
         try expect(mistake, Self.base + mistake.yaml + "\n")
@@ -150,7 +150,7 @@ struct SettingsErrorTests {
             ),
             ("raft=5", "--set raft=5: raft is a section: set one of its keys: heartbeat"),
             ("raft.heartbeat=5", "--set raft.heartbeat=5: raft.heartbeat: “5” is not a duration"),
-            ("members=1=unix:/a,,", "--set members=1=unix:/a,,: members: “” does not have the form ID=ADDRESS"),
+            ("members=1=unix:/a,2", "--set members=1=unix:/a,2: members: “2” does not have the form ID=ADDRESS"),
             ("bootstrap=", "--set bootstrap=: bootstrap: “” is neither true nor false"),
         ])
     func commandLine(setting: String, beginning: String) throws {
@@ -164,10 +164,10 @@ struct SettingsErrorTests {
         arguments: [
             ("RAFTD_RAFT_SNAPSHOT_ENTRYS", "5", "is not a setting; did you mean RAFTD_RAFT_SNAPSHOT_ENTRIES?"),
             ("RAFTD_RAFT_MAXIMUM_SESSIONS", "0", "raft.maximumSessions: “0” is out of range"),
-            ("RAFTD_RAFT_ELECTION", "x\ny", "raft.election: “x y” is not a range of durations"),
+            ("RAFTD_RAFT_ELECTION", "x\ny", "raft.election: “x y” has the invisible character U+000A"),
             (
-                "RAFTD_TRANSPORT_UNIX_ALLOW_INSECURE_TCP", "yes",
-                "transport.unix.allowInsecureTCP: “yes” is neither true nor false"
+                "RAFTD_TRANSPORT_UNIX_ALLOW_INSECURE_TCP", "maybe",
+                "transport.unix.allowInsecureTCP: “maybe” is neither true nor false"
             ),
         ])
     func environment(variable: String, value: String, words: String) throws {

@@ -1,0 +1,140 @@
+/// The rules for values that people type, which are the same in settings, environment variables and options.
+///
+/// Editors, shells and templates add characters that nobody sees, such as the CR of a file from Windows. Whitespace
+/// around a value means nothing, so it is dropped. Anything else that could silently make another value is rejected.
+package enum ValueText {
+    /// A value that is rejected.
+    package struct Problem: Error, CustomStringConvertible {
+        /// The mistake and its correction, as in `it has quotes: remove them`.
+        package let description: String
+    }
+
+    /// Returns the text without whitespace and line ends around it.
+    package static func trimmed(_ text: some StringProtocol) -> String {
+        var scalars = Substring(text).unicodeScalars.drop(while: \.properties.isWhitespace)
+        while scalars.last?.properties.isWhitespace == true { scalars.removeLast() }
+        return String(scalars)
+    }
+
+    /// Returns the elements between commas, untrimmed, and without the blank ones.
+    package static func elements(_ text: String) -> [String] {
+        text.split(separator: ",").filter { !trimmed($0).isEmpty }.map(String.init)
+    }
+
+    /// Parses a decimal integer, in which underscores may separate digits.
+    package static func integer<Number: FixedWidthInteger>(_ text: some StringProtocol, as: Number.Type) -> Number? {
+        let groups = trimmed(text).split(separator: "_", omittingEmptySubsequences: false)
+        return groups.allSatisfy { $0.last?.isNumber == true } ? Number(groups.joined()) : nil
+    }
+
+    /// Parses the value of an option that is an integer.
+    package static func number<Number: FixedWidthInteger>(_ text: String) throws -> Number {
+        guard let number = integer(text, as: Number.self) else {
+            throw Problem(description: "write a whole number, such as 10")
+        }
+        return number
+    }
+
+    /// Parses `true`, `yes`, `on` or `1`, and their opposites, in any case.
+    package static func boolean(_ text: String) -> Bool? {
+        switch trimmed(text).lowercased() {
+        case "true", "yes", "on", "1": true
+        case "false", "no", "off", "0": false
+        default: nil
+        }
+    }
+
+    /// Returns the one of `words` that the text names, in any case.
+    package static func word(_ text: some StringProtocol, among words: [String]) -> String? {
+        let text = trimmed(text)
+        if words.contains(text) { return text }
+        let matches = words.filter { $0.lowercased() == text.lowercased() }
+        return matches.count == 1 ? matches[0] : nil
+    }
+
+    /// Parses the value of an option that is a path.
+    package static func path(_ text: String) throws -> String {
+        let path = trimmed(text)
+        if let problem = problem(aboutCharacters: path) ?? problem(aboutPath: path[...]) {
+            throw Problem(description: "it \(problem)")
+        }
+        guard path == text || access(text, F_OK) != 0 else {
+            throw Problem(description: "it exists with whitespace around its name: rename it to \(path)")
+        }
+        return path
+    }
+
+    // MARK: Mistakes
+
+    /// Returns the mistake in a text with a character that cannot be seen, or was not UTF-8; nil if there is none.
+    package static func problem(aboutCharacters text: String) -> String? {
+        // The system's strings arrive with this character in place of each invalid sequence.
+        if text.unicodeScalars.contains("\u{FFFD}") { return "is not valid UTF-8: use a name in UTF-8" }
+        guard let scalar = text.unicodeScalars.first(where: isInvisible) else { return nil }
+        let digits = String(scalar.value, radix: 16, uppercase: true)
+        return "has the invisible character U+\(String(repeating: "0", count: max(0, 4 - digits.count)))\(digits): "
+            + "remove it"
+    }
+
+    /// Returns the mistake in a path with syntax that nothing has removed, as in a file for `docker --env-file`.
+    package static func problem(aboutPath path: Substring) -> String? {
+        let ends = [path.unicodeScalars.first, path.unicodeScalars.last].compactMap(\.self)
+        if ends.contains(where: isQuote) { return "has quotes, which would be a part of the name: remove them" }
+        if ends.contains(where: \.properties.isWhitespace) { return "has a space around its path: remove it" }
+        return path.contains(" # ") ? "has a comment, which would be a part of the name: remove it" : nil
+    }
+
+    /// Returns the mistake in an address of any transport that a socket would take for a part of its name.
+    package static func problem(aboutAddress address: String) -> String? {
+        let words = address.split { $0.isWhitespace || ";|".contains($0) }
+        let hasAnother = words.dropFirst().contains { word in
+            let rest = word.drop { $0.unicodeScalars.allSatisfy(isQuote) }.lowercased()
+            let isMember = rest.first?.isNumber == true && rest.drop(while: \.isNumber).first == "="
+            return isMember || rest.contains("unix:") || rest.contains("tcp:") || rest.contains("://")
+        }
+        if hasAnother || address.contains(",") {
+            return "has several addresses in one: make each an element of its own"
+        }
+        return socketPath(in: address[...]).flatMap(problem(aboutPath:))
+    }
+
+    /// Returns the path in an address such as `unix:1.sock`; nil for other addresses.
+    package static func socketPath(in address: Substring) -> Substring? {
+        let path = address.dropFirst("unix:".count)
+        return address.lowercased().hasPrefix("unix:") && !path.isEmpty && !path.hasPrefix("@") ? path : nil
+    }
+
+    /// Returns a file's name without invisible characters, and without whitespace and quotes around it.
+    package static func withoutStrayCharacters(_ name: String) -> String {
+        func isStray(_ scalar: Unicode.Scalar) -> Bool { scalar.properties.isWhitespace || isQuote(scalar) }
+        var scalars = name.unicodeScalars.filter { !isInvisible($0) }.drop(while: isStray)
+        while let last = scalars.last, isStray(last) { scalars.removeLast() }
+        return String(scalars)
+    }
+
+    private static func isQuote(_ scalar: Unicode.Scalar) -> Bool { "\"'`“”„‘’‚«»".unicodeScalars.contains(scalar) }
+
+    /// Joiners do not count, because Persian, Indic scripts and emoji need them.
+    private static func isInvisible(_ scalar: Unicode.Scalar) -> Bool {
+        scalar.isControl && !scalar.properties.isJoinControl
+    }
+}
+
+extension Unicode.Scalar {
+    /// Whether this is a control character or a line break.
+    package var isControl: Bool {
+        switch properties.generalCategory {
+        case .control, .lineSeparator, .paragraphSeparator, .format: true
+        default: false
+        }
+    }
+}
+
+extension CommandLine {
+    /// The position of the first argument that is not UTF-8, and that `arguments` has therefore changed; nil if none.
+    package static var positionOfInvalidArgument: Int? {
+        (1..<max(1, Int(argc))).first { position in
+            unsafeArgv[position].map { String(validatingCString: $0) == nil } ?? false
+        }
+    }
+}
