@@ -61,7 +61,7 @@ package struct Eligibility: Hashable, Sendable {
         if faults.contains(.lostData) { return (.barred, "", "may have lost data") }
         if faults.contains(.corruptLog) { return (.barred, "the log of ", "is corrupt: it is waiting for its repair") }
         if faults.contains(.stalledDisk) { return (.barred, "the disk of ", "is stalled: it cannot store entries") }
-        if faults.contains(.fullDisk) { return (.unable, "the disk of ", "is full: it cannot store entries") }
+        if faults.contains(.fullDisk) { return (.unable, "", "has no space for entries") }
         if fitness.isStopping { return (.unable, "", "is shutting down") }
         if faults.contains(.quarantined) { return (.unable, "", "is quarantined: its state has diverged") }
         if faults.contains(.halted) {

@@ -51,7 +51,9 @@ extension Diagnosis {
         guard halts.allSatisfy({ $0?.cause == .diskFull }),
             let index = halts.compactMap({ $0?.index }).max()
         else { return nil }
-        let remedy = "Enlarge the disks, or free space outside the data directories. The members resume by themselves"
+        let remedy =
+            "Enlarge the disks, or free space outside the data directories. The members resume by themselves. "
+            + "If they have logged a file size limit, raise that instead, and restart them"
         let otherwise = [
             "If you cannot, move each data directory to a larger disk while its node is stopped",
             "Or reject the command that does not fit, which may also be a later one: raftctl skip-entry \(index)",
@@ -59,7 +61,7 @@ extension Diagnosis {
         return Problem(
             kind: .halted, severity: .critical, node: nil,
             message:
-                "the state machines of all members have halted, because entry \(index) does not fit on their disks",
+                "the state machines of all members have halted, because they have no space for entry \(index)",
             advice: "keep the data of every member, and follow the steps that raftctl status prints",
             command: "raftctl status", steps: [remedy] + otherwise)
     }

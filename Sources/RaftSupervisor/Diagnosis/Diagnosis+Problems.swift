@@ -126,8 +126,9 @@ extension Diagnosis {
         }
         if status.isDiskFull {
             add(
-                .diskFull, .critical, saying: "node \(id) cannot store entries, because its disk is full",
-                advice: "free some space outside its data directory, or shorten its log; it resumes by itself",
+                .diskFull, .critical, saying: "node \(id) has no space for entries",
+                advice: "free some disk space outside its data directory, or shorten its log; it resumes by itself. "
+                    + "If it has logged a file size limit, raise that and restart it",
                 run: compact)
         } else if status.isLowOnSpace {
             // A halted state machine would not reach the command that deletes.

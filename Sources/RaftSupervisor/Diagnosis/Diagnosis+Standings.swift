@@ -87,7 +87,7 @@ extension Diagnosis {
         let status = view.leader?.status
         if status?.isQuarantined == true { return ("its leader, node \(leader), is quarantined", nil) }
         if status?.halt != nil { return ("the state machine of its leader, node \(leader), has halted", nil) }
-        if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }
+        if status?.isDiskFull == true { return ("its leader, node \(leader), has no space for entries", nil) }
         if isEveryStateCorrupt { return ("no member has an intact state, so any call may fail", nil) }
         if let problem = librarySwitch { return ("it is switching its library, and answers only reads", problem) }
         if spareVoters({ $0.standing.stores || $0.isLowOnSpace }) < 0 {

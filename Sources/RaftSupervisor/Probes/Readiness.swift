@@ -116,7 +116,7 @@ struct Readiness {
         if let halt = status.halt {
             return (.halted, "the state machine of \(node) has halted before entry \(halt.index)")
         }
-        if status.isDiskFull { return (.diskFull, "the disk of \(node) is full") }
+        if status.isDiskFull { return (.diskFull, "\(node) has no space for entries") }
         // Nothing may be committed then, so that the node does not look behind.
         if sample.isDiskStalled { return (.diskStalled, "the disk of \(node) is stalled") }
         if let snapshot = sample.snapshot, snapshot.index > status.appliedIndex, status.leader != nil {

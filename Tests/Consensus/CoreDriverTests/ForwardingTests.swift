@@ -381,7 +381,7 @@ struct ForwardingTests {
         bench.settle()
         for _ in 0..<14 { bench.pass(Self.second / 10, obstacle: .diskFull) }
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown])
-        #expect(bench.proposals.errors.first?.message.contains("its disk is full") == true)
+        #expect(bench.proposals.errors.first?.message.contains("it has no space for entries") == true)
     }
 
     @Test("A leader's heartbeats say why it would drop the commands of a member (W9)")

@@ -205,7 +205,7 @@ struct StatisticsTests {
         status.failure = "the disk is gone"
         #expect(
             status.description
-                == healthy + ", disk full, state machine halted before entry 7, stopped: the disk is gone")
+                == healthy + ", out of space, state machine halted before entry 7, stopped: the disk is gone")
     }
 
     @Test("The entries of a restored snapshot count neither as committed nor as applied")

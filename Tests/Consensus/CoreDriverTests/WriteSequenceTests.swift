@@ -119,7 +119,7 @@ struct WriteSequenceTests {
         bench.propose(2)
         bench.settle()
         #expect(bench.proposals.errors.map(\.code) == [.diskFull])
-        #expect(bench.proposals.errors.first?.message.contains("disk of node 1 is full") == true)
+        #expect(bench.proposals.errors.first?.message.contains("node 1 has no space for entries") == true)
         #expect(bench.proposals.errors.first?.outcome == .rejected)
         bench.read()
         bench.settle()

@@ -219,7 +219,7 @@ struct DiskFullTests {
         leader.full(2, at: 2)
         let effects = leader.transfer(to: 2)
         #expect(effects.timeoutNows.isEmpty)
-        #expect(effects.outcomes == [.failed("the disk of node 2 is full: it cannot store entries")])
+        #expect(effects.outcomes == [.failed("node 2 has no space for entries")])
         #expect(leader.transfer(to: nil, call: 2).messages.map(\.to.id) == [3])
     }
 
@@ -238,7 +238,7 @@ struct DiskFullTests {
         #expect(effects.successors == (givesUp ? [3] : []))
         #expect(
             effects.outcomes
-                == (givesUp ? [] : [.failed("the disk of node 2 is full: it cannot store entries")]))
+                == (givesUp ? [] : [.failed("node 2 has no space for entries")]))
         #expect(leader.engine.role == .leader && (leader.engine.leaderTransfer != nil) == givesUp)
     }
 

@@ -58,7 +58,7 @@ check_full() {
     check "$name: the node still runs" runs "$id"
     echo "    $(head -n 1 "$work/refusal")"
     check "$name: the node's status shows the full disk" eventually shows_refusal "$id"
-    check "$name: the node's log shows the full disk" eventually grep -qE 'its disk is full|is low on space' "$work/$id.log"
+    check "$name: the node's log shows the full disk" eventually grep -qE 'has no space for entries: |is low on space' "$work/$id.log"
     ask "$id" get "$(cat "$work"/acked.* | head -n 1 | cut -f 1)" >"$work/get" 2>&1
     check "$name: reads still work" test $? = 0
 }

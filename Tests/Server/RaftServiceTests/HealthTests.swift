@@ -188,7 +188,7 @@ struct ReadinessTests {
         #expect(try reason { $0.status.role = .learner } == "+node 2 is a learner of node 1 in term 3")
         #expect(try reason { $0.status.role = .removed } == "-node 2 was removed from the cluster")
         #expect(try reason { $0.status.member.incarnation = 2 } == "-node 2 is not yet a member of the cluster")
-        #expect(try reason { $0.status.isDiskFull = true } == "-the disk of node 2 is full")
+        #expect(try reason { $0.status.isDiskFull = true } == "-node 2 has no space for entries")
         #expect(try reason { $0.status.isUnlinked = true }.hasPrefix("-node 1 takes no commands from node 2"))
         #expect(try reason { $0.isDiskStalled = true } == "-the disk of node 2 is stalled")
         #expect(try reason { $0.status.failure = "a secret" } == "-node 2 has stopped")

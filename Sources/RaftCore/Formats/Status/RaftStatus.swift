@@ -117,7 +117,9 @@ public struct RaftStatus: Hashable, Codable, Sendable {
 
     // MARK: Failures
 
-    /// Whether the disk is full. The node rejects proposals and transfers leadership until space is freed (rule D4).
+    /// Whether the log has no space: the disk is full, or a file has reached a size limit. The node's log says which.
+    ///
+    /// The node rejects proposals and transfers leadership until there is space (rule D4).
     public var isDiskFull = false
     /// Whether the on-disk state has less free space than ``RaftOptions/diskReserve``, or is low on memory (rule D15).
     ///
@@ -396,7 +398,7 @@ extension RaftStatus: CustomStringConvertible {
             "node \(node) is \(role.rawValue) in term \(term), \(leader), commit \(commitIndex), "
             + "applied \(appliedIndex), last \(lastIndex), \(members)\(open)"
         if skipsComparisons { text += ", states are not compared (use withRaft or RaftService)" }
-        if isDiskFull { text += ", disk full" }
+        if isDiskFull { text += ", out of space" }
         if isLowOnSpace { text += ", low on space" }
         if let halt { text += ", state machine halted before entry \(halt.index)" }
         if let failure { text += ", stopped: \(failure)" }

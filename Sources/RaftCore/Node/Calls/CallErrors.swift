@@ -103,8 +103,8 @@ struct CallErrors {
                 (.unlinked, "it cannot connect to this node; open this node's address for it, or ask the leader")
             case .unheard:
                 (.unlinked, "it gets no messages from this node; check the network, or ask the leader")
-            case .diskFull: (.diskFull, "its disk is full; free space there")
-            case .quorumFull: (.diskFull, "the disks of too many voters are full; free space there")
+            case .diskFull: (.diskFull, "it has no space for entries; its log says why")
+            case .quorumFull: (.diskFull, "too many voters have no space for entries; their logs say why")
             case .quorumLowOnSpace: (.diskFull, "voters are low on space; free space there")
             case .transferring: (.notLeader, "it is transferring leadership; retry")
             case .writeLocked: (.overloaded, "its write lock is held; retry later")
@@ -128,7 +128,9 @@ struct CallErrors {
     /// Returns the error for proposals whose outcome this node can no longer determine.
     func abandoned(_ engine: RaftEngine) -> RaftError {
         guard engine.role == .leader else { return .leadershipLost }
-        let why = "the disk of node \(host.node) " + (engine.logSpace.isFull ? "was full" : "did not finish a write")
+        let why =
+            engine.logSpace.isFull
+            ? "node \(host.node) had no space for entries" : "the disk of node \(host.node) did not finish a write"
         return RaftError(.unknown, "\(why) before the command was committed: it may or may not be applied")
     }
 }
@@ -147,11 +149,16 @@ extension RaftError {
             .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
     }
 
-    /// Returns the error for commands while the disks of these members have no space for entries (rule D4).
+    /// Returns the error for commands while these members have no space for entries (rule D4).
+    ///
+    /// It must not blame their disks: a limit on the size of files has the same effect, and peers report no cause.
     static func disksFull(_ nodes: [NodeID]) -> RaftError {
         let names = nodes.map(\.description).joined(separator: ", ")
-        let disks = nodes.count == 1 ? "the disk of node \(names) is full" : "the disks of nodes \(names) are full"
-        return RaftError(.diskFull, "write rejected: \(disks); writes resume when there is space")
+        let subject = nodes.count == 1 ? "node \(names) has" : "nodes \(names) have"
+        return RaftError(
+            .diskFull,
+            "write rejected: \(subject) no space for entries (check free disk space and any file size limit); "
+                + "writes resume when there is space")
     }
 
     /// Returns the error for a lock holder's command that does not fit on the disk of a voter (rule C21).

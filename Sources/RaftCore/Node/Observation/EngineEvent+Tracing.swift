@@ -146,10 +146,10 @@ extension EngineEvent {
         case .diskFilled(let reason):
             tracer.error(
                 .diskFull,
-                "node \(own) cannot store entries: its disk is full (\(reason)); it resumes when there is space",
+                "node \(own) has no space for entries: \(reason); it resumes when there is space",
                 fields: [.reason(reason)])
         case .diskFreed:
-            tracer.notice(.diskFreed, "the disk of node \(own) has free space again: the node stores entries again")
+            tracer.notice(.diskFreed, "node \(own) has space for entries again")
         case .stateSpaceChanged(isLowOnSpace: true):
             tracer.warning(
                 .diskLow,
@@ -170,10 +170,10 @@ extension EngineEvent {
                 fields: [.index(index.rawValue)])
         case .peerSpaceChanged(let peer, true):
             tracer.warning(
-                .peerFull, "the disk of node \(peer) is full: it gets no entries until it has free space",
+                .peerFull, "node \(peer) has no space for entries, and gets none until it has: its log says why",
                 fields: [.peer(peer.rawValue)])
         case .peerSpaceChanged(let peer, false):
-            tracer.info(.peerFreed, "the disk of node \(peer) has free space again", fields: [.peer(peer.rawValue)])
+            tracer.info(.peerFreed, "node \(peer) has space for entries again", fields: [.peer(peer.rawValue)])
         case .diskStalled(let milliseconds, let leadsOn):
             tracer.error(
                 .diskStalled,
@@ -230,7 +230,7 @@ extension RaftStatus.Halt {
         case .replay:
             "to continue, restart it with the previous release, and keep its data; if that release was the faulty one, "
                 + "raftctl status says what to do"
-        case .diskFull: "free disk space"
+        case .diskFull: "it resumes when there is space"
         case .skip: "it resumes when raftctl skip-entry is completed or cancelled"
         case .command:
             "to continue, restart it with more memory, or with a program that can apply the entry; if all members "
