@@ -2,6 +2,12 @@ import NIOCore
 import NIOHTTP1
 import NIOPosix
 
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
 /// An HTTP/1.1 connection to the collector, for one request at a time. It connects for its first request, and is kept
 /// alive for further ones.
 ///
@@ -61,6 +67,15 @@ final class CollectorConnection: ChannelInboundHandler, @unchecked Sendable {
         state = .connecting
         // NIO cannot cancel an attempt to connect, so that needs a time limit of its own.
         ClientBootstrap(group: loop).connectTimeout(options.timeout ?? .minutes(2))
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    // Child processes would inherit the socket.
+                    _ = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self)
+                    {
+                        fcntl($0, F_SETFD, FD_CLOEXEC)
+                    }
+                }
+            }
             .connect(host: options.endpoint.host, port: options.endpoint.port)
             .whenComplete { result in
                 do {

@@ -141,6 +141,7 @@ package enum SocketListener {
                         try tls?.secure(channel)
                     }.flatMap { initializer(channel) }
                 }
+                channel.closeOnExec()
                 return PeerCredentials.of(channel).flatMap { credentials in
                     if credentials.isAllowed(allowedUserIDs: allowed) {
                         return channel.eventLoop.makeCompletedFuture { try throttle(channel) }

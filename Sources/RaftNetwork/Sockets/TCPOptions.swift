@@ -15,6 +15,7 @@ package enum TCPOptions: Sendable {
     private static let timeout = Platform.acknowledgementTimeout(seconds: 5)
 
     package func apply(to channel: any Channel) -> EventLoopFuture<Void> {
+        channel.closeOnExec()
         var options: [(level: CInt, name: CInt, value: SocketOptionValue)] = [
             (CInt(IPPROTO_TCP), TCP_NODELAY, 1),
             // Data that cannot be sent yet stays in our queue, where heartbeats overtake it (rule P6).

@@ -47,6 +47,8 @@ final class LMDBEnvironment: @unchecked Sendable {
         fullSize = Atomic(information.me_mapsize)
         self.pointer = pointer
         self.path = path
+        // LMDB lets child processes inherit the file, open for writing.
+        _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
     }
 
     deinit { mdb_env_close(pointer) }
