@@ -4,6 +4,8 @@ SWIFT ?= swift
 # SwiftPM passes traits to the compiler in the order of a set. With random hashes, any change of the environment, such as a
 # make inside of make, would give another order, and so rebuild every module of this package.
 override SWIFT := SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT)
+# `make deps` puts LMDB 0.9 there if the system lacks it.
+export PKG_CONFIG_PATH := $(CURDIR)/.build/lmdb/lib/pkgconfig$(if $(PKG_CONFIG_PATH),:$(PKG_CONFIG_PATH))
 PREFIX ?= /usr
 DESTDIR ?=
 # Debug builds compile each module as a whole, in one process: a first build then takes about 40 % less CPU time.

@@ -66,7 +66,7 @@ let sources: [Target] = [
     module("RaftStorageLMDB", core + ["RaftPlatform", "RaftFiles"], c: "CLMDB"),
     .systemLibrary(
         name: "CLMDB", path: "Sources/RaftStorageLMDB/CLMDB", pkgConfig: "lmdb",
-        providers: [.apt(["liblmdb-dev"]), .brew(["lmdb"])]),
+        providers: [.apt(["liblmdb-dev"])]),
 
     // Network.
     module("RaftTransportUnix", core + sockets + ["RaftPlatform", "CRaftChecksum", deque]),

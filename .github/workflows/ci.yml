@@ -63,7 +63,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: brew install lmdb pkgconf
+      - name: Build LMDB 0.9, because Homebrew has only 1.0
+        run: |
+          make deps
+          echo "PKG_CONFIG_PATH=$PWD/.build/lmdb/lib/pkgconfig" >>"$GITHUB_ENV"
       - name: Build raftd and raftctl, and fail over a cluster of three
         run: make run
       - name: Build and test a package of raftd new

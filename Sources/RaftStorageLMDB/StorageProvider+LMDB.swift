@@ -19,12 +19,19 @@ extension StorageProvider {
     public static func lmdb(
         at directory: String, mark: String? = nil, tracer: RaftTracer? = nil, options: LMDBOptions = LMDBOptions()
     ) -> StorageProvider {
-        var provider = durable(in: directory, named: "lmdb", mark: mark) { directory, context in
+        let inner = durable(in: directory, named: "lmdb", mark: mark) { directory, context in
             let lmdb = try LMDBStorage(
                 in: DataDirectory(directory), context: context, tracer: tracer ?? context.tracer, options: options)
             return try WriteAheadLogStorage.open(lmdb, options: options)
         }
+        var provider = StorageProvider(mark: inner.mark) { context in
+            // Before the directory is claimed for this storage, so that it stays free for another one.
+            try LMDBVersion.loaded.check()
+            return try inner.open(context)
+        }
+        provider.directory = inner.directory
         provider.preview = { context in
+            try LMDBVersion.loaded.check()
             let directory = DataDirectory(directory)
             try directory.checkStorage(is: "lmdb")
             return try directory.previewLog(for: context).map { ($0, directory.path) }

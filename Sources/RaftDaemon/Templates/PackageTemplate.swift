@@ -221,10 +221,18 @@ package struct PackageTemplate: Sendable {
 
         ## Build and test
 
-        You need Swift 6.3 and some libraries. On macOS, run `brew install lmdb pkgconf`; on Debian:
+        You need Swift 6.3 and some libraries. On Debian:
 
         ```sh
         sudo apt-get install \(Self.libraries)
+        swift test
+        ```
+
+        The version of LMDB must be 0.9. Homebrew has 1.0, so on macOS build it from a checkout of swift-raft:
+
+        ```sh
+        /path/to/swift-raft/scripts/build-lmdb.sh ~/.local/lmdb
+        export PKG_CONFIG_PATH=~/.local/lmdb/lib/pkgconfig
         swift test
         ```
 

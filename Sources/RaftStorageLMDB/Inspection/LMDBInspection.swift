@@ -32,8 +32,9 @@ package struct LMDBInspection: Hashable, Sendable {
 
     /// Reads and verifies the whole directory. Blocks, and may be called on any thread.
     /// - Throws: `StorageError`: `locked` if a node runs on the directory, `io` if it cannot be read or is not a data
-    ///   directory, `tooNew`.
+    ///   directory, `tooNew`, or `misuse` with an unsupported version of LMDB.
     package init(directory path: String, advice: String = "check its path") throws {
+        try LMDBVersion.loaded.check()
         let directory = DataDirectory(path)
         guard try directory.exists(directory.environment) else {
             if let loss = try directory.lossOfEnvironment() {

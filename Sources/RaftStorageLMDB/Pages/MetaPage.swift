@@ -21,6 +21,13 @@ struct MetaPage: Hashable, Sendable {
     /// The version of LMDB's own format.
     var version: UInt32
 
+    /// Returns whether the bytes begin like a file of LMDB 1.0, whose page header is 8 bytes longer.
+    ///
+    /// In the format of 0.9, that place has an address which this storage leaves zero.
+    static func isOfLMDB1(_ page: UnsafeRawBufferPointer) -> Bool {
+        page.count >= size && page.number(PageHeader.size + 8, UInt32.self) == magic
+    }
+
     /// Returns nil if the bytes are not a meta page.
     init?(_ page: UnsafeRawBufferPointer) {
         guard page.count >= Self.size else { return nil }

@@ -12,7 +12,7 @@ struct PageFile: ~Copyable {
     let meta: MetaPage
 
     /// - Throws: `StorageError` code `corrupt` if the file is not an environment, or is shorter than its meta page
-    ///   says.
+    ///   says; `tooNew` if a later LMDB has written it.
     init(opening path: String) throws {
         let file = try StorageFile(opening: path, O_RDONLY)
         let meta = try Self.newerMeta(of: file)
@@ -29,6 +29,13 @@ struct PageFile: ~Copyable {
             var bytes = [UInt8](repeating: 0, count: MetaPage.size)
             _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: offset) }
             guard let meta = bytes.withUnsafeBytes({ MetaPage($0) }) else {
+                if metas.isEmpty, bytes.withUnsafeBytes(MetaPage.isOfLMDB1) {
+                    throw StorageError(
+                        .tooNew,
+                        "\(file.path) has the format of LMDB 1.0, but the storage lmdb reads only that of LMDB 0.9: "
+                            + "if a first start with LMDB 1.0 has left it, remove the file; otherwise convert it with "
+                            + "mdb_dump of 1.0 and mdb_load of 0.9")
+                }
                 throw StorageError(
                     .corrupt,
                     "\(file.path) is corrupt: page \(metas.count) is not a valid meta page")
