@@ -161,7 +161,7 @@ package struct PackageTemplate: Sendable {
 
     private func manifest(_ parts: Parts) -> String {
         func products(_ names: [String], _ others: [String] = []) -> String {
-            let own = names.map { ".product(name: \"\($0)\", package: \"\(dependency.identity)\")" }
+            let own = names.map { ".product(name: \"\($0)\", package: \(dependency.identity.literal))" }
             return (own + others).map { "\n                \($0)," }.joined()
         }
         let nio = parts.usesNIO ? [#".package(url: "https://github.com/apple/swift-nio", from: "2.101.0")"#] : []
@@ -169,7 +169,7 @@ package struct PackageTemplate: Sendable {
             ".product(name: \"\($0)\", package: \"swift-nio\")"
         }
         let recorder =
-            #".product(name: "RaftCrashRecorder", package: "\#(dependency.identity)", "#
+            #".product(name: "RaftCrashRecorder", package: \#(dependency.identity.literal), "#
             + "condition: .when(platforms: [.linux]))"
         let otherTestProducts = nioProducts + (parts.usesCrashRecorder ? [recorder] : [])
         let packages = ([dependency.declaration] + nio).map { "\n        \($0)," }.joined()
@@ -374,6 +374,11 @@ package struct PackageTemplate: Sendable {
     package static let requirement = #"branch: "main""#
 }
 
+extension String {
+    /// The text as a string literal of Swift. A manifest is a program, and a path may contain quotes or `\(…)`.
+    fileprivate var literal: String { debugDescription }
+}
+
 /// The dependency of a new package on swift-raft.
 private struct Dependency: Sendable {
     /// The line of the manifest.
@@ -387,7 +392,7 @@ private struct Dependency: Sendable {
         let names = PackageTemplate.traits.map { "\"\($0)\"" }.joined(separator: ", ")
         let traits = "traits: [\(names)]"
         if package.contains("://") || package.hasPrefix("git@") {
-            declaration = ".package(url: \"\(package)\", \(PackageTemplate.requirement), \(traits))"
+            declaration = ".package(url: \(package.literal), \(PackageTemplate.requirement), \(traits))"
         } else {
             path = URL(filePath: package).standardizedFileURL.path
             guard FileManager.default.fileExists(atPath: "\(path)/Package.swift") else {
@@ -395,7 +400,7 @@ private struct Dependency: Sendable {
                     .usage,
                     "\(path) has no Package.swift: --package must name the folder or the URL of swift-raft")
             }
-            declaration = ".package(path: \"\(path)\", \(traits))"
+            declaration = ".package(path: \(path.literal), \(traits))"
         }
         while path.hasSuffix("/") { path.removeLast() }
         if path.hasSuffix(".git") { path.removeLast(4) }

@@ -36,6 +36,25 @@ struct PackageTemplateTests {
         }
     }
 
+    @Test("Quotes and backslashes in the folder or the URL of swift-raft are escaped in the manifest")
+    func escapedDependency() async throws {
+        func manifest(_ package: String) throws -> String {
+            let template = try PackageTemplate(.storage, named: "word-counter", package: package)
+            return try #require(template.files.first { $0.path == "Package.swift" }).text
+        }
+        let name = #"a"b\(c)"#
+        let escaped = #"a\"b\\(c)"#
+        #expect(try manifest("https://example.com/\(name)").contains("url: \"https://example.com/\(escaped)\","))
+        try await withTemporaryDirectory { directory in
+            try FileManager.default.createDirectory(atPath: "\(directory)/\(name)", withIntermediateDirectories: false)
+            try Data().write(to: URL(filePath: "\(directory)/\(name)/Package.swift"))
+            let text = try manifest("\(directory)/\(name)")
+            #expect(text.contains("path: \"\(directory)/\(escaped)\","))
+            #expect(text.contains("package: \"\(escaped)\""))
+            #expect(!text.contains(name))
+        }
+    }
+
     @Test("It writes a configuration that the new daemon accepts", arguments: PackageTemplate.Kind.allCases)
     func configuration(_ kind: PackageTemplate.Kind) throws {
         let template = try PackageTemplate(kind, named: "word-counter", package: packageDirectory)
