@@ -127,12 +127,13 @@ struct OutputTests {
     }
 
     @Test(
-        "On a terminal, control characters and bytes that are not UTF-8 are escaped",
+        "On a terminal, what the logs escape and bytes that are not UTF-8 are escaped",
         arguments: [
             ([0x61, 0x09, 0x62, 0x0A, 0x5C], "a\tb\n\\"), ([0x1B, 0x5B, 0x32, 0x4A], #"\x1b[2J"#),
             ([0x0D, 0x07, 0x00, 0x7F], #"\x0d\x07\x00\x7f"#), (Array("é€😀".utf8), "é€😀"),
             ([0xC2, 0x9B, 0x41], #"\xc2\x9bA"#), ([0x9B, 0x41], #"\x9bA"#), ([0x41, 0xE2, 0x82], #"A\xe2\x82"#),
-            ([0xED, 0xA0, 0x80], #"\xed\xa0\x80"#),
+            ([0xED, 0xA0, 0x80], #"\xed\xa0\x80"#), ([0x61, 0xE2, 0x80, 0xAE, 0x62], #"a\xe2\x80\xaeb"#),
+            ([0xE2, 0x80, 0xA8], #"\xe2\x80\xa8"#), ([0xE2, 0x81, 0xA6], #"\xe2\x81\xa6"#),
         ])
     func terminal(_ bytes: [UInt8], _ expected: String) {
         #expect(String(decoding: TerminalText.escapingControls(bytes), as: UTF8.self) == expected)
