@@ -14,13 +14,7 @@ enum Program {
         ProcessSetup.run()
         RaftClient.startSingleEventLoop()
         do {
-            try ArgumentCheck.check()
-            var command = try Raftctl.parseAsRoot()
-            if var command = command as? any AsyncParsableCommand {
-                try await command.run()
-            } else {
-                try command.run()
-            }
+            try await run()
             CommandTrace.end()
         } catch let failure as Failure {
             CommandTrace.end(failure.reasonForSpan)
@@ -32,11 +26,28 @@ enum Program {
             exit(code.rawValue)
         } catch {
             CommandTrace.end("\(error)")
-            // The parser also throws to print help and the version, which go to standard output.
-            guard Raftctl.exitCode(for: error) == .validationFailure else { Raftctl.exit(withError: error) }
+            guard Raftctl.exitCode(for: error) == .validationFailure else {
+                StandardOutput.writeError("raftctl: \(Raftctl.message(for: error))\n")
+                exit(ExitStatus.failed.rawValue)
+            }
             let message = Raftctl.advice(for: error, arguments: Array(CommandLine.arguments.dropFirst()))
             StandardOutput.writeError("raftctl: \(message)\n")
             exit(ExitStatus.usage.rawValue)
+        }
+    }
+
+    private static func run() async throws {
+        do {
+            try ArgumentCheck.check()
+            var command = try Raftctl.parseAsRoot()
+            if var command = command as? any AsyncParsableCommand {
+                try await command.run()
+            } else {
+                try command.run()
+            }
+        } catch let request where !(request is ExitCode) && Raftctl.exitCode(for: request) == .success {
+            // The parser throws to print help and the version. By itself it would ignore a failed write.
+            try StandardOutput.write(Raftctl.fullMessage(for: request) + "\n")
         }
     }
 }

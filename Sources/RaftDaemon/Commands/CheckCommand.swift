@@ -34,6 +34,6 @@ struct CheckCommand: DaemonCommand {
         } catch let error as StorageError where error.code == .foreign {
             throw DaemonError(.usage, error.message)
         }
-        printText(configuration.report)
+        try printText(configuration.report)
     }
 }

@@ -11,7 +11,7 @@ struct EventsCommand: DaemonCommand {
     @Flag(help: "Print a message catalogue for journald instead, as journalctl --update-catalog reads it.")
     var catalogue = false
 
-    func run(in _: ModuleRegistry) {
-        printText(catalogue ? EventCatalogue.journal : EventCatalogue.markdown)
+    func run(in _: ModuleRegistry) throws {
+        try printText(catalogue ? EventCatalogue.journal : EventCatalogue.markdown)
     }
 }

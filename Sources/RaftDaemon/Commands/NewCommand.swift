@@ -24,11 +24,11 @@ struct NewCommand: DaemonCommand {
         let template = try PackageTemplate(
             kind, named: name, package: package ?? PackageTemplate.defaultPackage, beside: registry.modules)
         try template.write(to: name)
-        for file in template.files { printText("\(name)/\(file.path)\n") }
+        for file in template.files { try printText("\(name)/\(file.path)\n") }
         if package == nil {
-            printText("It depends on \(template.dependencyDeclaration). Use --package for another folder or URL.\n")
+            try printText("It depends on \(template.dependencyDeclaration). Use --package for another folder or URL.\n")
         }
-        printText("Now try: cd \(name) && swift test\n")
+        try printText("Now try: cd \(name) && swift test\n")
     }
 }
 

@@ -12,20 +12,20 @@ struct PluginsCommand: DaemonCommand {
     @Flag(help: "Print the metrics that a node publishes instead, as a table in Markdown.")
     var metrics = false
 
-    func run(in registry: ModuleRegistry) {
+    func run(in registry: ModuleRegistry) throws {
         if metrics {
-            printText(DaemonNode.metricsTable)
+            try printText(DaemonNode.metricsTable)
             return
         }
         if keys {
-            printText(registry.table.markdown)
+            try printText(registry.table.markdown)
             return
         }
         for kind in RaftModule.Kind.allCases {
             for module in registry.modules where module.kind == kind {
                 let padding = String(repeating: " ", count: 15 - kind.description.count)
                 let note = module.missingTrait.map { " (not in this build: needs the trait \($0))" } ?? ""
-                printText("\(kind)\(padding)\(module.name)\(note)\n")
+                try printText("\(kind)\(padding)\(module.name)\(note)\n")
             }
         }
     }

@@ -60,8 +60,15 @@ extension ProgramCommand {
             guard let daemonCommand = parsed as? any DaemonCommand else { return try parsed.run() }
             command = daemonCommand
         } catch {
-            // The parser also throws to print help and the version.
-            guard !(error is ExitCode), exitCode(for: error) == .validationFailure else { exit(withError: error) }
+            if error is ExitCode { exit(withError: error) }
+            // The parser also throws to print help and the version. By itself it would ignore a failed write.
+            if exitCode(for: error) == .success {
+                do { try printText(fullMessage(for: error) + "\n") } catch {
+                    exit(withError: ExitStatus.reporting(error, by: _commandName))
+                }
+                exit()
+            }
+            guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             let line = advice(for: error, arguments: arguments)
             report(DaemonError(.usage, line), by: _commandName)
             exit(withError: ExitStatus.usage)

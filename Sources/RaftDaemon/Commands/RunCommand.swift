@@ -107,6 +107,7 @@ struct RunCommand: DaemonCommand {
 
     private static func printBanner(_ text: String?, _ node: DaemonNode) async {
         guard let text, (try? await node.raft.waitForLeader()) != nil else { return }
-        printText(text)
+        // The node serves whether or not anybody reads its banner.
+        try? printText(text)
     }
 }

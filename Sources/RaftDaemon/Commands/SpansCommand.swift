@@ -24,7 +24,7 @@ struct SpansCommand: DaemonCommand {
     }
 
     func run(in registry: ModuleRegistry) throws {
-        guard !files.isEmpty else { return printText(SpanName.markdown) }
+        guard !files.isEmpty else { return try printText(SpanName.markdown) }
         let spans = try files.flatMap { file in
             let (spans, unreadable) = try WrittenSpan.read(file)
             if unreadable > 0 {
@@ -37,6 +37,6 @@ struct SpansCommand: DaemonCommand {
         guard !trees.isEmpty else {
             throw SpanReadingError(message: trace.map { "there are no spans of trace \($0)" } ?? "there are no spans")
         }
-        printText(trees.map(\.description).joined(separator: "\n"))
+        try printText(trees.map(\.description).joined(separator: "\n"))
     }
 }

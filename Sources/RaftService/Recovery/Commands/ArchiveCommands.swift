@@ -33,15 +33,26 @@ package struct LogCommand<Node: NodeArguments>: RecoveryCommand {
         try printCommands(of: arguments.machineType())
     }
 
+    /// The size of the lines that are written together.
+    private static var bufferBytes: Int { 64 << 10 }
+
     private func printCommands(of machine: (some StateMachine).Type) throws {
-        defer { fflush(nil) }
         var last: (time: Duration, text: String)?
-        try RaftArchive(at: archive).commands(of: machine, since: since?.time ?? .zero) { entry in
-            if last?.time != entry.time {
-                last = (entry.time, ArchiveFolder.text(ofTime: UInt64((entry.time / .milliseconds(1)).rounded())))
+        var lines = ""
+        let listing = Result {
+            try RaftArchive(at: archive).commands(of: machine, since: since?.time ?? .zero) { entry in
+                if last?.time != entry.time {
+                    last = (entry.time, ArchiveFolder.text(ofTime: UInt64((entry.time / .milliseconds(1)).rounded())))
+                }
+                lines += "\(entry.index)  \(last?.text ?? "")  \(Self.escaped("\(entry.command)"))\n"
+                guard lines.utf8.count >= Self.bufferBytes else { return }
+                defer { lines = "" }
+                try printText(lines)
             }
-            print("\(entry.index)  \(last?.text ?? "")  \(Self.escaped("\(entry.command)"))")
         }
+        // The commands that could be read are printed also if others could not.
+        try printText(lines)
+        try listing.get()
     }
 
     /// Escapes the characters with which a client could forge a line, or control the operator's terminal.
@@ -81,9 +92,11 @@ package struct ReplayCommand<Node: NodeArguments>: RecoveryCommand {
         var recovery = node.recovery
         // A replay makes no cluster, so the addresses need not be valid.
         recovery.addresses = []
-        try recovery.replay(input) {
-            printText($0.onOneLine + "\n")
+        var printing = Result<Void, any Error>.success(())
+        try recovery.replay(input) { line in
+            printing = printing.flatMap { Result { try printText(line.onOneLine + "\n") } }
         }
+        try printing.get()
     }
 }
 

@@ -49,8 +49,15 @@ package func report(_ message: String, by program: String) {
     _ = line.withCString { write(STDERR_FILENO, $0, line.utf8.count) }
 }
 
-/// Writes a text to standard output, and flushes it.
-package func printText(_ text: String) {
-    print(text, terminator: "")
+/// Writes a text to standard output, without a buffer.
+/// - Throws: `DaemonError` if it cannot be written, so that no script takes an incomplete output for a whole one.
+package func printText(_ text: String) throws(DaemonError) {
+    // What an embedding program has printed comes first.
     fflush(nil)
+    do {
+        var bytes = ArraySlice(text.utf8)
+        try Descriptor<SystemError>(duplicating: STDOUT_FILENO, name: "standard output").append(&bytes)
+    } catch {
+        throw DaemonError(.failed, "standard output cannot be written: \(error)")
+    }
 }

@@ -26,7 +26,7 @@ package struct InspectOptions: ParsableArguments {
     /// - Throws: `ExitCode` if its data is corrupt.
     package func inspect(_ node: StoppedNode) throws {
         try node.switchToOwner()
-        if applied { return printText("\(try appliedIndex(of: node))\n") }
+        if applied { return try printText("\(appliedIndex(of: node))\n") }
         var result = try node.inspection()
         if state, let reason = try corruptionOfState(of: node, snapshot: result.log?.snapshot) {
             result.corruption.append(InspectionReport.Corruption(reason: reason))
@@ -42,7 +42,7 @@ package struct InspectOptions: ParsableArguments {
         if !state, result.log?.snapshot?.size == 0 {
             result.notices.append("the state on disk was not read: \(advice)")
         }
-        printText(output == .json ? try result.json() : result.text)
+        try printText(output == .json ? result.json() : result.text)
         if !result.isIntact { throw ExitStatus.failed }
     }
 

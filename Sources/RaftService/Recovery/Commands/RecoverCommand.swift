@@ -69,8 +69,11 @@ package struct RecoverCommand<Node: NodeArguments>: RecoveryCommand {
         let recovery = try QuorumRecovery(of: arguments.node(), survivors: survivor.map(\.survivor), address: address)
         defer { recovery.close() }
         let outcome = Result { try recovery.carryOut(confirming: confirm, accepting: Set(accept.map(\.risk))) }
-        printText(output == .json ? try recovery.report.json() : recovery.report.text)
+        let printing = Result { try printText(output == .json ? recovery.report.json() : recovery.report.text) }
         try outcome.get()
+        if case .failure(let error) = printing {
+            throw DaemonError(.failed, "the command has completed, but its report is lost: \(error)")
+        }
     }
 }
 

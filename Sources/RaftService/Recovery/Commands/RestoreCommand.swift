@@ -69,6 +69,8 @@ package struct RestoreCommand<Node: NodeArguments>: RecoveryCommand {
         let target: RaftArchive.Target? = before.map { .before(LogIndex($0)) } ?? until.map { .time($0.time) }
         let report = try BackupRestoration.carryOut(
             on: arguments.node(), backup: backup, upTo: target, address: address, accepting: Set(accept.map(\.risk)))
-        printText(output == .json ? try report.json() : report.text)
+        do { try printText(output == .json ? report.json() : report.text) } catch {
+            throw DaemonError(.failed, "the backup is restored, but the report is lost: \(error)")
+        }
     }
 }
