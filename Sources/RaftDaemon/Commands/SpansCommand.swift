@@ -7,7 +7,7 @@ struct SpansCommand: DaemonCommand {
         commandName: "spans",
         abstract: "Lists the kinds of span that nodes and clients record, or shows traces from files.",
         discussion: "Reads the files that tracing.spansFile and raftctl --spans write. Shows each trace as one tree, "
-            + "also if several processes recorded it.")
+            + "also if several processes recorded it. Shows up to 256MiB of spans.")
 
     @Argument(help: ArgumentHelp("A file with spans, in OTLP JSON format.", valueName: "file"))
     var files: [String] = []
@@ -25,15 +25,15 @@ struct SpansCommand: DaemonCommand {
 
     func run(in registry: ModuleRegistry) throws {
         guard !files.isEmpty else { return try printText(SpanName.markdown) }
-        let spans = try files.flatMap { file in
-            let (spans, unreadable) = try WrittenSpan.read(file)
+        var reader = SpanReader(trace: trace)
+        for file in files {
+            let unreadable = try reader.read(file)
             if unreadable > 0 {
                 let message = "\(file): \(unreadable) lines are not valid OTLP JSON and were skipped"
                 report(SpanReadingError(message: message), by: registry.daemon)
             }
-            return spans
         }
-        let trees = SpanTree.all(of: spans.filter { trace == nil || $0.trace == trace })
+        let trees = SpanTree.all(of: reader.spans)
         guard !trees.isEmpty else {
             throw SpanReadingError(message: trace.map { "there are no spans of trace \($0)" } ?? "there are no spans")
         }

@@ -5,11 +5,46 @@ import Testing
 
 @Suite("Trees of spans from files")
 struct SpanTreeTests {
-    private func read(_ text: String) throws -> (spans: [WrittenSpan], unreadable: Int) {
+    private func read(_ text: String, trace: String? = nil, limits: SpanReader.Limits = SpanReader.Limits()) throws -> (
+        spans: [WrittenSpan], unreadable: Int
+    ) {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/spans"
         try text.write(toFile: path, atomically: true, encoding: .utf8)
-        return try WrittenSpan.read(path)
+        var reader = SpanReader(trace: trace, limits: limits)
+        let unreadable = try withExtendedLifetime(directory) { try reader.read(path) }
+        return (reader.spans, unreadable)
+    }
+
+    @Test("An endless file is rejected at the limit of a line")
+    func endlessLine() {
+        var limits = SpanReader.Limits()
+        limits.lineBytes = 1 << 10
+        var reader = SpanReader(limits: limits)
+        let error = #expect(throws: SpanReadingError.self) { try reader.read("/dev/zero") }
+        #expect(error?.message == "/dev/zero is not a file of spans: it has a line of over 1KiB")
+    }
+
+    @Test("The number of skipped lines is limited")
+    func skippedLines() throws {
+        var limits = SpanReader.Limits()
+        limits.skippedLines = 2
+        let text = line("1", in: nil, "a", from: "1", to: "2") + "\nx\n\ny"
+        #expect(try read(text, limits: limits).unreadable == 2)
+        let error = #expect(throws: SpanReadingError.self) { try read(text + "\nz", limits: limits) }
+        #expect(error?.message.hasSuffix("has over 2 lines that are not OTLP JSON") == true)
+    }
+
+    @Test("Only the spans of the selected trace count towards the limit of memory")
+    func selectedBytes() throws {
+        let wanted = line("1", in: nil, "a", from: "1", to: "2")
+        let other = wanted.replacing(#""traceId":"t""#, with: #""traceId":"u""#)
+        var limits = SpanReader.Limits()
+        limits.selectedBytes = wanted.utf8.count
+        let text = [other, wanted, other].joined(separator: "\n")
+        #expect(try read(text, trace: "t", limits: limits).spans.map(\.trace) == ["t"])
+        let error = #expect(throws: SpanReadingError.self) { try read(text, limits: limits) }
+        #expect(error?.message.contains("select one trace with --trace") == true)
     }
 
     private func line(
