@@ -71,6 +71,7 @@ LIMITS: dict[str, Limit] = {
     "definitions": (tables, 63),
     "steps beside a definition": (lambda count: f"CREATE VIEW v{count} AS SELECT 1; {counting(count)}", 14_473),
     "result bytes": (lambda size: f"SELECT zeroblob({size})", 262_080),
+    "result bytes, heavy": (lambda size: f"SELECT zeroblob({size})", 4_194_239),
     "result count": (lambda count: "DELETE FROM parent WHERE 0;" * count, 16_383),
     "returned rows": (lambda count: f"{rows(count)} RETURNING value, zeroblob(600)", 425),
     "value bytes": (lambda size: f"SELECT length(zeroblob({size}))", 4 << 20),
@@ -97,6 +98,7 @@ RULES = {
     "local time": "SELECT datetime('now', 'localtime')",
     "savepoint": "SAVEPOINT a; RELEASE a",
     "largest row id": "INSERT INTO parent VALUES (9223372036854775807)",
+    "definition of the sequences": "PRAGMA writable_schema=ON; CREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq); PRAGMA writable_schema=OFF",
     "byte order mark": "SELECT 1; \ufeffSELECT 2",
     "shell command": "\n.bail on\n",
 }

@@ -279,7 +279,8 @@ struct SQLiteMachineTests {
     func limits() throws {
         let bench = try Bench("CREATE TABLE t (a)") {
             $0.limits.commandSteps = 10_000
-            $0.limits.commandBytes = 1000
+            $0.limits.commandBytes = 500
+            $0.limits.heavyCommandBytes = 1000
             $0.limits.queryBytes = 2000
             $0.queryTimeout = .milliseconds(200)
         }

@@ -137,7 +137,10 @@ struct ScriptTests {
 
     @Test("A dump loads unchanged: a child before its parent, counters, statistics, and any number of rows")
     func dump() throws {
-        let bench = try Bench { $0.limits.commandBytes = 100 }
+        let bench = try Bench {
+            $0.limits.commandBytes = 100
+            $0.limits.heavyCommandBytes = 100
+        }
         let results = try bench.execute(
             SQLStatement(
                 """
@@ -157,6 +160,57 @@ struct ScriptTests {
         #expect(results.map(\.changes) == [103])
         #expect(try bench.execute("INSERT INTO parent DEFAULT VALUES")[0].lastRowID == 8)
         #expect(try bench.reason("PRAGMA writable_schema = ON").contains("raftd restore"))
+    }
+
+    @Test("A dump that defines sqlite_sequence loads from version 2 on, and cannot write to the schema (C10)")
+    func dumpWithSequences() throws {
+        let dump = """
+            PRAGMA foreign_keys=OFF;
+            BEGIN TRANSACTION;
+            CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT);
+            PRAGMA writable_schema=ON;
+            CREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq);
+            DELETE FROM sqlite_sequence;
+            INSERT INTO sqlite_sequence VALUES('t',7);
+            PRAGMA writable_schema=OFF;
+            COMMIT;
+            """
+        let bench = try Bench()
+        bench.version = 1
+        #expect(try bench.reason(dump).contains("PRAGMA writable_schema is not allowed"))
+        bench.version = 2
+        #expect(try bench.reason(dump.replacing("FROM sqlite_sequence", with: "FROM sqlite_schema")) != "")
+        #expect(try bench.reason(dump) == "")
+        #expect(try bench.execute("INSERT INTO t DEFAULT VALUES")[0].lastRowID == 8)
+    }
+
+    @Test(
+        "A script with large results is heavy from version 2 on, and refused before (C10, C21)",
+        arguments: [
+            String(repeating: "INSERT INTO t VALUES (1);", count: 20),
+            "BEGIN; INSERT INTO t VALUES (zeroblob(300)); SELECT * FROM t; COMMIT",
+        ])
+    func largeResults(script: String) throws {
+        let bench = try Bench("CREATE TABLE t (a)") { $0.limits.commandBytes = 256 }
+        bench.version = 1
+        #expect(try bench.reason(script).contains("the results have more than 256 bytes"))
+        bench.version = 2
+        #expect(throws: CommandRefused.heavy) {
+            try bench.machine.apply(SQLBatch([SQLStatement(script)]), at: bench.entry)
+        }
+        try bench.machine.commit([])
+        let results = try bench.execute(SQLStatement(script))
+        #expect(
+            results.count
+                == ReplicatedConnection.statements(in: script).count { !$0.hasSuffix("COMMIT") && $0 != "BEGIN;" })
+        #expect(try bench.rows("SELECT count(*) FROM t") == [[.integer(Int64(results.map(\.changes).reduce(0, +)))]])
+    }
+
+    @Test("The results of a command may have 4 MiB")
+    func largestResults() throws {
+        let bench = try Bench()
+        #expect(try bench.reason("SELECT zeroblob(4194000)") == "")
+        #expect(try bench.reason("SELECT zeroblob(4194300)").contains("the results have more than 4194304 bytes"))
     }
 
     @Test("A reserved name can be a value, a comment or a part of another name")

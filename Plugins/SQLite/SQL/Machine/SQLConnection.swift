@@ -20,6 +20,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         var commandSteps: Int32 = 100_000_000
         /// The size of a command's results. Client sessions keep them, to answer retries.
         var commandBytes = 256 << 10
+        /// The size of a heavy command's results. Such commands run one at a time, so their results cannot pile up.
+        var heavyCommandBytes = 4 << 20
         /// The size of the rows that a command inserts or updates.
         var writtenBytes = 1 << 30
         /// The memory of the results of a query, or of one statement in an interactive transaction.
@@ -419,8 +421,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                     try beginStatement()
                     try StatementOutline.checkIsNoShellCommand(rest, in: start)
                     let outline = StatementOutline(rest, isOneStatement: true)
-                    if !rules.isQuery, StatementRules.restoresStatistics(outline, hasBegun: call.skipsStatistics) {
-                        call.skipsStatistics = true
+                    if skipsInDump(outline, at: rest) {
                         try expansion.check(outline, on: raw)
                         rest += outline.length
                         continue
@@ -445,6 +446,16 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             let used = statement.parameters.count - positional.count
             throw SQLError(arguments: "there are \(given) values for \(used) positional parameters")
         }
+    }
+
+    /// Returns whether a command skips a statement with which a dump sets up SQLite's own tables.
+    private func skipsInDump(_ statement: StatementOutline, at text: UnsafePointer<CChar>) -> Bool {
+        guard !rules.isQuery else { return false }
+        if StatementRules.restoresStatistics(statement, hasBegun: call.skipsStatistics) {
+            call.skipsStatistics = true
+            return true
+        }
+        return version.skipsSequenceDefinition && StatementRules.definesSequences(statement, at: text)
     }
 
     /// Compiles the first statement of `sql` without running it. Even a read-only connection describes a write.
@@ -871,8 +882,13 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         // No session keeps the rows of a transaction.
         let isKept = !rules.isQuery && !call.isInTransaction
         call.resultBytes += isKept ? bytes : memory
-        let limit = isKept ? limits.commandBytes : limits.queryBytes
+        var limit = isKept ? limits.commandBytes : limits.queryBytes
         guard call.resultBytes > limit else { return }
+        if isKept, version.hasHeavyResults {
+            guard call.budget == nil else { throw CommandBudget.exceeded }
+            limit = limits.heavyCommandBytes
+            guard call.resultBytes > limit else { return }
+        }
         let advice =
             rules.isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
         throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")

@@ -20,5 +20,9 @@ struct SQLVersion: Equatable {
     var refusesInvalidText: Bool { number >= 2 }
     /// Whether `changes()` and `total_changes()` are SQLite's or an error, also in triggers and after a schema change.
     var hasExactCounters: Bool { number >= 2 }
+    /// Whether large results make a command heavy, and then have a higher limit. Otherwise the command is refused.
+    var hasHeavyResults: Bool { number >= 2 }
+    /// Whether the definition of `sqlite_sequence` in a dump is skipped. Otherwise the dump is refused.
+    var skipsSequenceDefinition: Bool { number >= 2 }
 }
 #endif

@@ -126,6 +126,21 @@ struct StatementRules {
             || hasBegun && Statistics.tables.contains { statement.begins(with: "insert", "into", $0) }
     }
 
+    /// Returns whether a statement is one of those with which the dump of a recent `sqlite3` defines `sqlite_sequence`.
+    ///
+    /// That table exists already, because the dump has created a table with `AUTOINCREMENT`. For any other purpose,
+    /// such as a virtual table, `writable_schema` is still refused.
+    /// - Parameter text: The start of the statement in its script.
+    static func definesSequences(_ statement: StatementOutline, at text: UnsafePointer<CChar>) -> Bool {
+        func isDefinition(_ statement: StatementOutline) -> Bool {
+            statement.begins(with: "create", "table", "if", "not", "exists", "sqlite_sequence")
+        }
+        if statement.begins(with: "pragma", "writable_schema", "on") {
+            return isDefinition(StatementOutline(text + statement.length, isOneStatement: true))
+        }
+        return isDefinition(statement) || statement.begins(with: "pragma", "writable_schema", "off")
+    }
+
     // MARK: The authorizer
 
     /// A pragma whose result the connection computes, because SQLite's would be wrong or differ between members.
