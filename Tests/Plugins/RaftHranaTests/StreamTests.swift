@@ -161,6 +161,46 @@ struct StreamTests {
         }
     }
 
+    @Test("A sequence loads a dump with statistics and counters, and changes no text")
+    func dump() async throws {
+        let dump = [
+            "PRAGMA foreign_keys=OFF;", "BEGIN TRANSACTION;", "CREATE TABLE child (p REFERENCES parent, text);",
+            "INSERT INTO child VALUES(1,'a", "b');", "CREATE TABLE parent (id INTEGER PRIMARY KEY AUTOINCREMENT);",
+            "INSERT INTO parent VALUES(1);", "ANALYZE sqlite_schema;",
+            "INSERT INTO sqlite_stat1 VALUES('child',NULL,'1');",
+            "PRAGMA writable_schema=ON;", "CREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq);",
+            "DELETE FROM sqlite_sequence;", "INSERT INTO sqlite_sequence VALUES('parent',7);",
+            "PRAGMA writable_schema=OFF;", "COMMIT;", "INSERT INTO parent DEFAULT VALUES",
+        ].joined(separator: #"\r\n"#)
+        try await Cluster.run { cluster in
+            let reply = await cluster.follower.post([
+                #"{"type":"sequence","sql":"\#(dump)"}"#,
+                execute("SELECT hex(text) || ' ' || (SELECT max(id) FROM parent) FROM child"),
+            ])
+            #expect(reply.codes == [nil, nil])
+            #expect(reply.value(at: "results.1.response.result.rows.0.0.value") == "610D0A62 8")
+        }
+    }
+
+    @Test("A transaction in a sequence sets the counters, and stays open at its first error, as in SQLite")
+    func transactionInSequence() async throws {
+        func sequence(_ body: String) -> String { #"{"type":"sequence","sql":"BEGIN; \#(body); COMMIT"}"# }
+        try await Cluster.run { cluster in
+            let reply = await cluster.leader.post([
+                sequence("INSERT INTO t VALUES (1, 0); INSERT INTO t VALUES (2, 0), (5, 0)"),
+                execute("SELECT changes() || ' ' || last_insert_rowid()"),
+                sequence("INSERT INTO t VALUES (6, 0); INSERT INTO t VALUES (1, 0); INSERT INTO t VALUES (7, 0)"),
+                execute("COMMIT"),
+            ])
+            #expect(reply.codes.map { $0 == nil } == [true, true, false, true])
+            #expect(reply.value(at: "results.1.response.result.rows.0.0.value") == "2 5")
+            #expect(await cluster.count() == "4")
+            let denied = await cluster.leader.post([sequence("DELETE FROM t")], as: .read)
+            #expect(denied.codes == ["SQLITE_AUTH"])
+            #expect(await cluster.count() == "4")
+        }
+    }
+
     @Test("A stateless baton carries the row id and foreign_keys to any member, any number of times")
     func statelessBaton() async throws {
         try await Cluster.run { cluster in

@@ -59,7 +59,7 @@ struct Stream {
             case .execute(let statement): try output.write(await execute(statement))
             case .batch(let steps): await run(steps, into: &output)
             case .sequence(let text):
-                for sql in try await statements(in: text) { _ = try await execute(SQLStatement(sql)) }
+                try await run(script: try await statements(in: text))
                 output.writeDone("sequence")
             case .describe(let text):
                 let sql = try sql(of: text)
@@ -129,6 +129,19 @@ struct Stream {
         if outcome.rawValue >= audited?.rawValue ?? 0 { audited = outcome }
     }
 
+    private func describe(_ sql: String) async throws(HranaError) -> SQLDescription {
+        try checkCancellation()
+        if let outage { throw outage }
+        do { return try await connection.describe(sql) } catch { throw HranaError(error) }
+    }
+
+    /// Stops a request without a client or rights. Above all, its `COMMIT` must not follow a cancelled statement.
+    private func checkCancellation() throws(HranaError) {
+        if Task.isCancelled { throw HranaError(.interrupted, "the request was cancelled") }
+    }
+
+    // MARK: Scripts
+
     private mutating func statements(in script: Request.Text) async throws(HranaError) -> [String] {
         try checkCancellation()
         let limit = Request.maximumOperations
@@ -139,15 +152,35 @@ struct Stream {
         return statements
     }
 
-    private func describe(_ sql: String) async throws(HranaError) -> SQLDescription {
-        try checkCancellation()
-        if let outage { throw outage }
-        do { return try await connection.describe(sql) } catch { throw HranaError(error) }
+    /// Runs statements until the first one fails. A transaction among them that only writes is one command.
+    private mutating func run(script: [String]) async throws(HranaError) {
+        var rest = script[...]
+        while let first = rest.first {
+            var part = rest.prefix(1)
+            if ReplicatedConnection.effect(of: first) == .begin {
+                let end = rest.firstIndex { ReplicatedConnection.effect(of: $0) == .commit }
+                part = end.map { rest[...$0] } ?? rest
+            }
+            rest = rest.dropFirst(part.count)
+            if part.count > 1, await mayBeginWriting, try await commit(script: Array(part)) { continue }
+            for sql in part {
+                _ = try await execute(SQLStatement(sql))
+            }
+        }
     }
 
-    /// Stops a request without a client or rights. Above all, its `COMMIT` must not follow a cancelled statement.
-    private func checkCancellation() throws(HranaError) {
-        if Task.isCancelled { throw HranaError(.interrupted, "the request was cancelled") }
+    /// - Returns: False if nothing has changed, and the statements must run one by one.
+    private mutating func commit(script: [String]) async throws(HranaError) -> Bool {
+        let statements = [SQLStatement(script.joined())]
+        do {
+            guard try await connection.execute(script: script, as: role) else { return false }
+        } catch {
+            audit(statements, as: AuditedOutcome(of: error))
+            interruption = HranaError(error)
+            throw HranaError(error)
+        }
+        audit(statements, as: .done)
+        return true
     }
 
     // MARK: Batches

@@ -126,19 +126,42 @@ public actor ReplicatedConnection {
                 do { try await node.read(.stale) { try $0.connection.runTrial(queries) } } catch { return nil }
             }
             let before = state
-            let results: [SQLResult]
-            do throws(SQLError) {
-                results = try await propose(body)
-            } catch {
-                guard error.code != .outcomeUnknown else { throw error }
-                state = before
-                return nil
-            }
+            guard let results = try await proposeOrRestoreState(body) else { return nil }
             for (statement, result) in zip(body, results) where StatementOutline.changesRows(statement.sql) {
                 state.lastRowID = result.lastRowID
                 state.changes = Int64(result.changes)
             }
             return [SQLResult(lastRowID: before.lastRowID)] + results + [SQLResult(lastRowID: state.lastRowID)]
+        }
+    }
+
+    /// Commits a transaction of a script that only writes, such as a dump, as one command without results.
+    ///
+    /// The command is no larger than the text, and skips what a dump writes to SQLite's own tables.
+    /// - Parameters:
+    ///   - statements: The part of ``statements(in:atMost:)`` from `BEGIN` to `COMMIT`.
+    ///   - role: The rights of the client.
+    /// - Returns: False if nothing has changed, and the caller must run them one by one: if they do more than write, or
+    ///   fail.
+    /// - Throws: ``SQLError``. After the code `outcomeUnknown`, the transaction must not be run again.
+    public func execute(script statements: [String], as role: ClientRole = .operate) async throws(SQLError) -> Bool {
+        func isOfDump(_ sql: String) -> Bool {
+            (try? StatementKind(sql)) == .write
+                || StatementOutline.words(of: sql, atMost: 2) == ["pragma", "writable_schema"]
+        }
+        return try await exclusively {
+            // The statements of the frame share one result, which has only the sum of their changes.
+            let command = [SQLStatement(statements.joined()), "SELECT changes()"]
+            guard isAutocommit, statements.dropFirst().dropLast().allSatisfy(isOfDump),
+                Self.isWritingTransaction(statements.map { SQLStatement($0) }),
+                role >= SQLiteMachine.traits(of: SQLBatch(command, time: 0)).role,
+                let last = try await proposeOrRestoreState(command)?.last
+            else { return false }
+            state.lastRowID = last.lastRowID
+            if case .integer(let changes)? = last.rows.first?.first {
+                state.changes = changes
+            }
+            return true
         }
     }
 
@@ -326,6 +349,16 @@ public actor ReplicatedConnection {
         } catch let error as Draft.RolledBack {
             await close()
             throw error.cause
+        }
+    }
+
+    /// Proposes a whole transaction. Returns nil if it has failed and changed nothing.
+    private func proposeOrRestoreState(_ statements: [SQLStatement]) async throws(SQLError) -> [SQLResult]? {
+        let before = state
+        do { return try await propose(statements) } catch {
+            guard error.code != .outcomeUnknown else { throw error }
+            state = before
+            return nil
         }
     }
 
