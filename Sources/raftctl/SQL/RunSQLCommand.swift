@@ -5,6 +5,7 @@ import RaftPlatform
 import RaftBackups
 import RaftClient
 import RaftCore
+import RaftFiles
 import RaftMembership
 import RaftSQLite
 import RaftTracing
@@ -17,7 +18,8 @@ struct RunSQLCommand: AsyncParsableCommand {
         discussion: """
             The cluster must run the state machine sql. Statements that only read are a query. Others are a command, \
             which is applied exactly once. If a statement fails, nothing is changed, and the exit code is 4. \
-            Scripts with BEGIN, COMMIT and PRAGMA foreign_keys work unchanged, such as dumps and migrations.
+            Scripts with BEGIN, COMMIT and PRAGMA foreign_keys work unchanged, such as dumps and migrations. \
+            If every line of a script ends in CRLF, that is read as LF.
 
             A parameter is NULL, a number, a blob such as x'00ff', or else a text. Single quotes around it, inside \
             those for the shell, make it a text in any case: "'36'".
@@ -79,21 +81,7 @@ extension RunSQLCommand {
     // MARK: Arguments
 
     private func statement() throws(Failure) -> SQLStatement {
-        let bytes: [UInt8]
-        if let file {
-            let descriptor = open(file, O_RDONLY | O_CLOEXEC)
-            guard descriptor >= 0 else { throw Failure(.failed, "\(file) cannot be read: \(Self.systemError)") }
-            defer { close(descriptor) }
-            bytes = try ValueArgument.contents(of: descriptor, named: file, "the text", atMost: 256 << 20)
-        } else if words[0] == "-" {
-            bytes = try ValueArgument.standardInput("the text", atMost: 256 << 20)
-        } else {
-            bytes = Array(words[0].utf8)
-        }
-        guard let sql = String(validating: bytes, as: UTF8.self) else {
-            throw Failure(.usage, "the statements are not valid UTF-8: write other bytes as x'00ff'")
-        }
-        var statement = SQLStatement(sql, words.dropFirst(file == nil ? 1 : 0).map(Self.value))
+        var statement = SQLStatement(try text(), words.dropFirst(file == nil ? 1 : 0).map(Self.value))
         for pair in named {
             guard let sign = pair.firstIndex(of: "=") else {
                 throw Failure(.usage, "--named \(pair) has no value: write NAME=VALUE")
@@ -101,6 +89,15 @@ extension RunSQLCommand {
             statement.named[String(pair[..<sign])] = Self.value(String(pair[sign...].dropFirst()))
         }
         return statement
+    }
+
+    private func text() throws(Failure) -> String {
+        guard file != nil || words[0] == "-" else { return words[0] }
+        let script = try SQLScript(reading: file)
+        if let notice = script.notice {
+            StandardOutput.writeError("raftctl: \(notice)\n")
+        }
+        return script.text
     }
 
     /// Returns the value of a parameter. It is a number only if that loses nothing, so `007` stays a text.
@@ -174,7 +171,7 @@ extension RunSQLCommand {
 
     // MARK: Export
 
-    /// Takes a backup, and makes a database of it. The file gets its name only when it is complete.
+    /// Takes a backup, and makes a database of it. The file gets its name, durably, only when it is complete.
     private func write(to path: String) async throws {
         if let reason = SQLiteSnapshot.obstacle(toExportTo: path) { throw Failure(.refused, reason) }
         let backup = "\(path).\(getpid()).backup"
@@ -191,17 +188,15 @@ extension RunSQLCommand {
             try SnapshotBody.read(reader.header.snapshot, from: reader, isCancelled: { false }) {
                 try SQLiteSnapshot.export($0, to: partial)
             }
+            let directory = try StorageFile(directoryOf: path)
+            try File.rename(partial, to: path)
+            try directory.synchronize(ifPossible: true)
         } catch let error as RaftError {
             throw Self.failure(error, isChange: false)
         } catch {
             throw Failure(.failed, "\(path) cannot be written: \(error)")
         }
-        guard rename(partial, path) == 0 else {
-            throw Failure(.failed, "\(path) cannot be written: \(Self.systemError)")
-        }
         try global.show("\(path) has the database as of entry \(index)\n", ["file": path, "index": index.rawValue])
     }
-
-    private static var systemError: String { SystemError.last().description }
 }
 #endif

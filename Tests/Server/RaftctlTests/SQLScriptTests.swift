@@ -1,0 +1,38 @@
+import RaftFiles
+import Testing
+
+@testable import raftctl
+
+@Suite("The line endings of an SQL script")
+struct SQLScriptTests {
+    private func script(_ text: String) throws -> SQLScript {
+        try SQLScript(TextFile(bytes: Array(text.utf8), name: "a.sql"))
+    }
+
+    @Test(
+        "If every line ends in CRLF, it is read as LF with a notice",
+        arguments: [
+            ("SELECT 'x\r\ny';\r\n", "SELECT 'x\ny';\n"), ("\u{FEFF}SELECT 'é\r\n\r\n'", "SELECT 'é\n\n'"),
+            ("SELECT 'x\r\r\ny\rz';\r\n", "SELECT 'x\r\ny\rz';\n"),
+        ])
+    func converted(text: String, expected: String) throws {
+        let script = try script(text)
+        #expect(Array(script.text.utf8) == Array(expected.utf8))
+        #expect(script.notice?.hasPrefix("every line of a.sql ends in CRLF") == true)
+    }
+
+    @Test(
+        "Any other script keeps its bytes",
+        arguments: ["", "SELECT 1", "SELECT 1;\r", "SELECT 'x\r\ny';\n", "\nSELECT 'x\r\ny';\r\n", "SELECT 'x\ry';\n"])
+    func unchanged(text: String) throws {
+        let script = try script(text)
+        #expect(Array(script.text.utf8) == Array(text.utf8))
+        #expect(script.notice == nil)
+    }
+
+    @Test("A script whose lines end in CR is rejected, because its first comment would hide the rest")
+    func carriageReturns() {
+        let failure = #expect(throws: Failure.self) { try script("-- notes\rDELETE FROM note;\r") }
+        #expect(failure?.message == "the lines of a.sql end in CR alone: save it with LF or CRLF")
+    }
+}
