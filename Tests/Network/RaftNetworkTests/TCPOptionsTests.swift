@@ -18,6 +18,12 @@ struct TCPOptionsTests {
         let silence = try await option(Platform.keepAliveIdle) + option(TCP_KEEPINTVL) * option(TCP_KEEPCNT)
         #expect(silence == (isClient ? 300 : 6))
         #expect(try await (option(Platform.acknowledgementTimeout(seconds: 5).name) == 0) == isClient)
+        let flags = try await channel.eventLoop.submit {
+            try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
+                fcntl($0, F_GETFD)
+            }
+        }.get()
+        #expect(flags == FD_CLOEXEC, "no child process inherits the connection")
         for each in [channel, server] { try await each.close() }
     }
 }

@@ -111,6 +111,38 @@ extension RealProcesses {
             }
         }
 
+        @Test("A child process would inherit no socket and no file of a node", .slow)
+        func closeOnExec() async throws {
+            let cluster = try await ProcessCluster.started(size: 3)
+            let client = try cluster.client()
+            _ = try await client.put("key", "value")
+            let process = "/proc/\(try cluster.process(1).id)"
+            let closeOnExec = 0o2_000_000
+            try await waitUntil("the node has marked its log and each socket") {
+                try FileManager.default.contentsOfDirectory(atPath: "\(process)/fd").allSatisfy { number in
+                    let target = try? FileManager.default.destinationOfSymbolicLink(atPath: "\(process)/fd/\(number)")
+                    guard let target, target.hasPrefix("socket:") || target.hasSuffix("/raft.mdb") else { return true }
+                    let words = contents(of: "\(process)/fdinfo/\(number)").split(whereSeparator: \.isWhitespace)
+                    let flags = words.drop { $0 != "flags:" }.dropFirst().first.flatMap { Int($0, radix: 8) }
+                    return (flags ?? 0) & closeOnExec != 0
+                }
+            }
+            await client.close()
+        }
+
+        // MARK: Output
+
+        @Test(
+            "A command fails if its output cannot be written", .slow,
+            arguments: ["raftd events", "raftd plugins", "raftd --version", "raftd run --help", "raftctl --help"])
+        func fullOutput(command: String) async throws {
+            let words = command.split(separator: " ").map(String.init)
+            let ran = try await Ran.program(
+                words[0], Array(words.dropFirst()), through: ["sh", "-c", #"exec "$@" >/dev/full"#, "sh"])
+            #expect(ran.code == 1)
+            #expect(ran.complains(of: "standard output cannot be written: No space left on device"), "\(ran.error)")
+        }
+
         // MARK: File size
 
         @Test("At a limit on file size, a node exits at its start, and names the limit", .slow)
