@@ -57,7 +57,7 @@ struct BatchTests {
         arguments: [
             ("INSERT INTO t VALUES (1, 1)", "ok ok SQLITE_CONSTRAINT - ok", "0"),
             ("SELECT 1; SELECT 2", "ok ok SQL_MANY_STATEMENTS - ok", "0"),
-            ("SELECT zeroblob(300000)", "ok ok ok ok -", "1"),
+            ("SELECT zeroblob(3000000), zeroblob(3000000)", "ok ok ok ok -", "1"),
             ("SELECT * FROM sqlite_master", "ok ok ok ok -", "1"), ("SAVEPOINT x", "ok ok ok ok -", "1"),
         ])
     func fallback(sql: String, expected: String, rows: String) async throws {
