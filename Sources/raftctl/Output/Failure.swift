@@ -1,5 +1,6 @@
 import RaftClient
 import RaftCore
+import RaftFiles
 
 /// The exit codes of `raftctl`.
 enum ExitStatus: Int32 {
@@ -64,6 +65,16 @@ struct Failure: Error {
             message += "; outcome unknown: check whether the change was applied before you retry"
         }
         self.init(status, message.split(whereSeparator: \.isNewline).joined(separator: " "), code: error.code)
+    }
+
+    init(_ error: TextFileError) {
+        let status: ExitStatus =
+            switch error.code {
+            case .unavailable: .failed
+            case .tooLarge: .refused
+            default: .usage
+            }
+        self.init(status, error.description)
     }
 
     /// The reason why the command's span has failed. Texts of the state machine are left out: they may quote values.
