@@ -19,6 +19,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Commit and apply.
     case commitEarlierTerm, commitUnverified, commitBeforeCheck, countLearners, applyTwice
     case applyBeforeDurable, skipFailedCommand, readHalted, leadWhileHalted, forgetCrashes, serveBeforeNoOp
+    case declareBeforeLevel, ignoreBorrowers
     // State on disk.
     case forgetChangedSessions, answerBeforeCommit, keepUndoneSessions, stayHalted
     case purgeWithoutSync, dropCopyWithoutSync, keepCommitHint

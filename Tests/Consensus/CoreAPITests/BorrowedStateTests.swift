@@ -38,8 +38,8 @@ struct BorrowedStateTests {
     private struct Node {
         let bench: DriverBench
 
-        init(isInline: Bool) throws {
-            bench = try DriverBench(commitsInstantly: true, machine: Cells(isInline: isInline))
+        init(isInline: Bool, options: RaftOptions = RaftOptions()) throws {
+            bench = try DriverBench(commitsInstantly: true, options: options, machine: Cells(isInline: isInline))
             bench.lead()
             // The first command copies the array of the initial state.
             write()
@@ -89,6 +89,22 @@ struct BorrowedStateTests {
         }
         #expect(node.copies == [0])
     }
+
+    #if TestBuild
+    @Test("A command that copies the state beside a quick read is noticed (P14)", arguments: [false, true])
+    func caughtCopy(isInline: Bool) throws {
+        try check((.ignoreBorrowers, { try Self.copiesBesideRead(isInline: isInline, $0) == [0] }))
+    }
+
+    private static func copiesBesideRead(isInline: Bool, _ options: RaftOptions) throws -> [Int] {
+        let node = try Node(isInline: isInline, options: options)
+        let read = node.read()
+        node.write()
+        _ = read.run { $0.cells[0] }
+        node.settle()
+        return node.copies
+    }
+    #endif
 
     @Test("Later reads do not prolong the wait, and see the command (P14, R1)", arguments: [false, true])
     func laterRead(isInline: Bool) throws {

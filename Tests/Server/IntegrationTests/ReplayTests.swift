@@ -1,3 +1,6 @@
+import RaftCore
+import RaftMembership
+import RaftProcesses
 import TestHelpers
 import Testing
 
@@ -12,6 +15,16 @@ extension RealProcesses {
             arguments: KeptData.releases, KeptData.Source.allCases)
         func codable(release: String, source: KeptData.Source) async throws {
             try await KeptOutcomes.expectAgain("raffle", from: source, of: release)
+        }
+
+        @Test("A declared error still halts the state machine at an entry of release 0.1.0 (C7, L13)", .slow)
+        func declaredError() async throws {
+            let kept = try await KeptData("raffle")
+            kept.cluster.set(["machine.module": "declaring-raffle"])
+            let halt = try #require(try await kept.start().halt)
+            // The first empty name after the kept snapshot.
+            #expect(halt.index == 14)
+            #expect(halt.reason.contains("a declared error is no refusal in an entry from before the upgrade"))
         }
 
         #if SQLite

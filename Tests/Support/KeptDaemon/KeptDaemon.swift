@@ -32,6 +32,25 @@ struct Raffle: StateMachine, Codable {
     }
 }
 
+/// A later program for the logs of `Raffle`, which declares an error where that one throws `CommandRefused`.
+struct DeclaringRaffle: StateMachine, Codable {
+    struct EmptyName: Error, Codable {}
+
+    static var name: String { Raffle.name }
+
+    private var tickets: [String] = []
+    private var counts: [String: Int] = [:]
+    private var names: Set<String> = []
+
+    mutating func apply(_ name: String, at entry: EntryPosition) throws(EmptyName) -> String {
+        guard !name.isEmpty else { throw EmptyName() }
+        tickets.append(ticket(for: name, at: entry))
+        counts[name, default: 0] += 1
+        names.insert(name)
+        return tickets[tickets.count - 1]
+    }
+}
+
 #if SQLite
 /// A database in its second version, with a row for each command.
 struct Ledger: GRDBApplication {
@@ -63,13 +82,14 @@ struct Ledger: GRDBApplication {
 @main struct KeptDaemon: Daemon {
     static var modules: [RaftModule] {
         let raffle = RaftModule.machine("raffle") { _ in Raffle() }
+        let declaring = RaftModule.machine("declaring-raffle") { _ in DeclaringRaffle() }
         #if SQLite
         let ledger = RaftModule.machine("ledger") { context in
             GRDBMachine(Ledger(), at: try context.dataDirectory() + "/state.sqlite")
         }
-        return [raffle, ledger]
+        return [raffle, declaring, ledger]
         #else
-        return [raffle]
+        return [raffle, declaring]
         #endif
     }
 }

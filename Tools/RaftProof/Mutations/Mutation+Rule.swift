@@ -32,7 +32,7 @@ extension Mutation {
         case .countLearners: "C3"
         case .applyTwice: "C4"
         case .applyBeforeDurable: "C6"
-        case .skipFailedCommand: "C7"
+        case .skipFailedCommand, .declareBeforeLevel: "C7"
         case .serveBeforeNoOp: "C8"
         case .proposeTooEarly: "C9"
         case .raiseVersionEarly: "C10"
@@ -181,6 +181,7 @@ extension Mutation {
             .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged, .confirmByEarlierRound,
             .fallBackAfterUnknown, .holdComparison:
             "P11"
+        case .ignoreBorrowers: "P14"
         }
     }
 
@@ -256,12 +257,13 @@ extension Mutation {
     /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers
     /// and disks. R8 is left out: it limits stale reads, whose answers may have any age. So are the mutations that
     /// only cost availability, and `applyWithOtherBuild`, which `check-versions.py` shows on real builds of SQLite.
+    /// `declareBeforeLevel` diverges only from release 0.1.0, whose log `ReplayTests` replay.
     package var isSafety: Bool {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
             .rejectRolledBackPeer, .doubtIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
             .outrunVeto, .leadWithoutDialling, .skipDiskProbe, .stopForEmptyEntries, .extendRolledBackLogs,
-            .raiseBeforeSwitchIsApplied, .applyWithOtherBuild,
+            .raiseBeforeSwitchIsApplied, .applyWithOtherBuild, .declareBeforeLevel,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

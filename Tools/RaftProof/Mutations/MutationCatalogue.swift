@@ -85,6 +85,10 @@ package enum MutationCatalogue {
         .applyWithOtherBuild,
         // Needs the last member to be upgraded between the entry that begins a switch and its apply.
         .raiseBeforeSwitchIsApplied,
+        // Needs a member that runs release 0.1.0.
+        .declareBeforeLevel,
+        // Not a safety rule: it limits work.
+        .ignoreBorrowers,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -155,6 +159,7 @@ package enum MutationCatalogue {
         .leadWithoutDialling: "SuccessionTests",
         .skipDiskProbe: "DiskStallTests",
         .applyWithOtherBuild: "LibrarySwitchTests", .raiseBeforeSwitchIsApplied: "VersionsTests",
+        .declareBeforeLevel: "RefusalTests", .ignoreBorrowers: "BorrowedStateTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

@@ -38,8 +38,9 @@ struct RefusalTests {
     }
 
     /// Returns an applier whose seat is taken.
-    private func occupied(atFeatureLevel level: Int) throws -> SessionBench<Usher> {
-        let bench = SessionBench(Usher())
+    private func occupied(atFeatureLevel level: Int, options: RaftOptions = RaftOptions()) throws -> SessionBench<Usher>
+    {
+        let bench = SessionBench(Usher(), options: options)
         var extensions = EntryExtensions()
         if Versions(machine: 1, features: level).hasRandomKeys {
             extensions.randomKey = RandomKey { 7 }
@@ -68,6 +69,19 @@ struct RefusalTests {
         #expect(error?.code == .unknown)
         #expect(bench.failures.first?.hasPrefix("3: the state machine failed: reserved") == true)
     }
+
+    #if TestBuild
+    @Test("A state machine that continues after a declared error below that level is noticed (C7)")
+    func caughtBeforeUpgrade() throws {
+        try check((.declareBeforeLevel, { try haltsBeforeUpgrade($0) }))
+    }
+
+    private func haltsBeforeUpgrade(_ options: RaftOptions) throws -> Bool {
+        let bench = try occupied(atFeatureLevel: 1, options: options)
+        _ = try bench.propose("bob", nil)
+        return !bench.failures.isEmpty
+    }
+    #endif
 
     @Test("A skipped entry stays skipped, although it would now be a refusal (C22)", arguments: [1, 2])
     func declaredAndSkipped(level: Int) throws {
