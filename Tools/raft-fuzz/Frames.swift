@@ -120,7 +120,7 @@ struct ClientFrames: FuzzTarget {
     func decode(_ input: [UInt8]) throws {
         var client = ClientFrameDecoder()
         client.append(ByteBuffer(bytes: input))
-        _ = (client.holdsTLS, client.holdsHTTP, try? client.nextFromServer())
+        _ = (client.foreignProtocol, try? client.nextFromServer())
         var node = ClientFrameDecoder()
         for read in input.asTwoReads {
             node.append(read)

@@ -198,14 +198,14 @@ final class ClientChannelHandler: ChannelInboundHandler {
                 if case .ended = phase { return }
             }
         } catch {
-            if case .handshake = phase, decoder.holdsHTTP {
+            if case .handshake = phase, decoder.foreignProtocol == .httpResponse {
                 return fail(
                     .protocolBroken,
                     "\(address) is an HTTP port, such as that of the page or of a gateway: use an address from the "
                         + "node's clients.listen")
             }
             let reason =
-                decoder.holdsTLS
+                decoder.foreignProtocol == .tls
                 ? "expects TLS: give this client a certificate (raftctl: --certificate, --key, --authorities)"
                 : "does not speak the client protocol: \(error)"
             fail(.protocolBroken, "\(address) \(reason)")

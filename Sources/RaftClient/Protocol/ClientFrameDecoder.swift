@@ -2,6 +2,7 @@ import CRaftChecksum
 package import NIOCore
 import RaftCore
 import RaftMembership
+package import RaftNetwork
 import RaftTracing
 
 /// A message from a client.
@@ -51,18 +52,8 @@ package struct ClientFrameDecoder {
         buffer = buffer.readableBytes == 0 ? ByteBuffer() : buffer.withUnsafeReadableBytes { ByteBuffer(bytes: $0) }
     }
 
-    /// Whether the received bytes begin with a record of TLS. They cannot be a frame then: it would be too long.
-    package var holdsTLS: Bool {
-        // The record's kind, which is an alert or a handshake, and its version, which is 3.1 or later.
-        guard let head = buffer.getBytes(at: buffer.readerIndex, length: 3) else { return false }
-        return (head[0] == 0x15 || head[0] == 0x16) && head[1] == 3 && (1...4).contains(head[2])
-    }
-
-    /// Whether the received bytes begin with a response of HTTP/1, or with the frame SETTINGS of HTTP/2.
-    var holdsHTTP: Bool {
-        guard let head = buffer.getBytes(at: buffer.readerIndex, length: 4) else { return false }
-        return head.elementsEqual("HTTP".utf8) || head[0] == 0 && head[1] == 0 && head[2] % 6 == 0 && head[3] == 4
-    }
+    /// The protocol of the received bytes, after they were rejected as a frame; nil if it is unknown.
+    package var foreignProtocol: ForeignProtocol? { ForeignProtocol(beginning: buffer) }
 
     /// Returns the next message from a client, or nil if there is no complete frame.
     /// - Throws: `Goodbye` if the stream cannot be decoded any further.

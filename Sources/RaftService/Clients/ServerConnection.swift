@@ -243,8 +243,12 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
                 }
             }
         } catch {
-            if decoder.holdsTLS {
+            if decoder.foreignProtocol == .tls {
                 return reject(Goodbye(.format, "it uses TLS, but this address is in clear text"))
+            }
+            if decoder.foreignProtocol == .httpRequest {
+                let advice = "send probes to metrics.listen, and requests to a gateway"
+                return reject(Goodbye(.format, "it sends HTTP to the port for raftctl and Swift clients: \(advice)"))
             }
             return reject(error as? Goodbye ?? Goodbye(.format, "\(error)"))
         }

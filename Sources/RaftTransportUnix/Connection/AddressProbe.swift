@@ -152,6 +152,8 @@ private final class ProbeHandler: ChannelInboundHandler {
             probe?.rejected(at: address, found)
         } catch let error as TransportError {
             probe?.answered(address, .failure(error))
+        } catch let error as FrameError where error.isForeign {
+            probe?.answered(address, .failure(TransportError(error.description)))
         } catch {
             probe?.answered(
                 address, .failure(TransportError("no member answers there: is it an address for clients?")))

@@ -1,6 +1,7 @@
 import CRaftChecksum
 import NIOCore
 import RaftCore
+import RaftNetwork
 
 /// Reads frames from a stream of bytes and checks them (rule N2). Holds at most one incomplete frame.
 struct FrameDecoder {
@@ -46,8 +47,7 @@ struct FrameDecoder {
             return nil
         }
         if length > maximumLength {
-            // The first bytes of TLS: the kind of a record, which is an alert or a handshake, and version 3.
-            if [0x0315, 0x0316].contains(length & 0xFFFF) { throw FrameError.encrypted }
+            if let foreign = ForeignProtocol(beginning: buffer) { throw FrameError.foreign(foreign) }
             throw FrameError.tooLong(Int(length), limit: maximumLength)
         }
         guard length >= FrameLayout.minimumLength else { throw FrameError.tooShort(Int(length)) }
@@ -66,6 +66,8 @@ struct FrameDecoder {
 /// The reason why bytes cannot be read as frames.
 struct FrameError: Error, Hashable, CustomStringConvertible {
     let description: String
+    /// Whether the bytes are those of a known protocol, which the description names.
+    var isForeign = false
 
     static func tooLong(_ length: Int, limit: Int) -> FrameError {
         FrameError(description: "a frame has \(length) bytes, but at most \(limit) are allowed")
@@ -76,8 +78,17 @@ struct FrameError: Error, Hashable, CustomStringConvertible {
     static func tooShort(_ length: Int) -> FrameError {
         FrameError(description: "a frame has \(length) bytes, which is less than its header")
     }
-    static let encrypted = FrameError(
-        description: "it uses TLS, and this node does not: use certificates on both nodes, or on neither")
+    static func foreign(_ other: ForeignProtocol) -> FrameError {
+        let description =
+            switch other {
+            case .tls: "it uses TLS, and this node does not: use certificates on both nodes, or on neither"
+            case .httpRequest:
+                "it sends HTTP to the port for members: send probes to metrics.listen, and requests to a gateway"
+            case .httpResponse:
+                "it is an HTTP port, such as that of the metrics or of a gateway: use the address for members"
+            }
+        return FrameError(description: description, isForeign: true)
+    }
     static let corrupt = FrameError(description: "the checksum of a frame does not match its bytes")
     /// The answer of a listener for clients. Both protocols have the same frames, and its last one has the kind of an
     /// envelope.
