@@ -55,6 +55,25 @@ struct ImportTests {
         #expect(try bench.rows("SELECT * FROM sqlite_stat1") == [["t", "i", "2 1"]])
     }
 
+    @Test("The database of a program that was killed in a transaction is rejected with the name of its journal")
+    func hotJournal() throws {
+        let directory = try TemporaryDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let live = directory.path + "/live.db"
+        let killed = directory.path + "/killed.db"
+        try RawConnection(":memory:", isReadOnly: false).execute("VACUUM INTO '\(live)'")
+        let writer = try RawConnection(live, isReadOnly: false)
+        defer { writer.close() }
+        try writer.execute(
+            "CREATE TABLE t (a); PRAGMA cache_size = 1; BEGIN; INSERT INTO t VALUES (randomblob(999999))")
+        for suffix in ["", "-journal"] {
+            try FileManager.default.copyItem(atPath: live + suffix, toPath: killed + suffix)
+        }
+        let importer = SQLiteMachine(at: directory.path + "/new/db")
+        let error = #expect(throws: StorageError.self) { try importer.importedState(from: killed, at: .zero) }
+        #expect(error?.message.contains("has an unfinished transaction in \(killed)-journal") == true)
+    }
+
     @Test("The database of a node is imported without its records")
     func databaseOfNode() throws {
         let bench = try imported(

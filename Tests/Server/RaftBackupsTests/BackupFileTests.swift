@@ -49,6 +49,15 @@ struct BackupFileTests {
         }
     }
 
+    @Test("An SQLite database in place of a backup names the setting that imports it")
+    func database() throws {
+        try replace(with: Array("SQLite format 3\0".utf8))
+        let error = #expect(throws: StorageError.self) {
+            try RestoreSource(backup: path, of: "keyvalue", isImporter: false)
+        }
+        #expect(error?.message.hasSuffix("state machine keyvalue cannot import: set machine.module to sql") == true)
+    }
+
     @Test("It has the documented bytes, and is read back (Q1)")
     func golden() throws {
         let size = try write()

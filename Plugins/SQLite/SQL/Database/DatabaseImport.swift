@@ -124,10 +124,17 @@ extension ReplicatedDatabase {
             return connection
         }
         do { return try open("immutable=0") } catch let failure as SQLiteFailure {
+            let needsWrite = [SQLITE_CANTOPEN, SQLITE_READONLY].contains(failure.code & 0xff)
+            if needsWrite, access(file + "-journal", F_OK) == 0 {
+                throw StorageError(
+                    .corrupt,
+                    "\(file) has an unfinished transaction in \(file)-journal: keep both files together, roll it back "
+                        + "with \"sqlite3 FILE 'PRAGMA integrity_check'\", and restore again")
+            }
             // SQLite wants to create a write-ahead log beside the file, but the folder may be read-only.
-            guard [SQLITE_CANTOPEN, SQLITE_READONLY].contains(failure.code & 0xff),
-                access(file + "-wal", F_OK) != 0, access(file + "-journal", F_OK) != 0
-            else { throw StorageError(.corrupt, "\(file) cannot be read: \(failure)") }
+            guard needsWrite, access(file + "-wal", F_OK) != 0 else {
+                throw StorageError(.corrupt, "\(file) cannot be read: \(failure)")
+            }
             return try open("immutable=1")
         }
     }
