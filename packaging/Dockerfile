@@ -15,8 +15,8 @@ RUN --mount=type=cache,target=/source/.build,sharing=locked \
     && strip --strip-debug /programs/*
 
 FROM ubuntu:24.04
-# The health check of Compose uses curl.
-RUN apt-get update && apt-get install --yes --no-install-recommends curl libcrypt1 liblmdb0 libnghttp2-14 libsystemd0 \
+# The health check of Compose uses curl. Members at wss:// and collectors at https:// are verified with ca-certificates.
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates curl libcrypt1 liblmdb0 libnghttp2-14 libsystemd0 \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o 10001 -g 10001 -m 700 /data
 COPY --from=build /programs/ /usr/local/bin/

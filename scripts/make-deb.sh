@@ -1,7 +1,8 @@
 #!/bin/bash
 # Creates a Debian package from the files that `make install` wrote to a directory.
 #
-# The package depends on the libraries to which the programs are linked on this system. It does not need Swift.
+# The package depends on the libraries to which the programs are linked on this system, and on the certificate
+# authorities for wss:// and https://. It does not need Swift.
 #
 # usage: scripts/make-deb.sh DAEMON INSTALLED-ROOT OUTPUT-DIRECTORY
 set -euo pipefail
@@ -70,7 +71,7 @@ Architecture: $architecture
 Maintainer: The swift-raft authors <noreply@example.org>
 Section: database
 Priority: optional
-Depends: $depends
+Depends: $depends, ca-certificates
 Recommends: systemd (>= 249)
 Suggests: rclone
 Provides: raftctl

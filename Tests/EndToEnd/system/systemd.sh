@@ -9,7 +9,7 @@
 # systemd runs in a temporary container, so that the package is not installed on this host. SYSTEM_ROOT=DIR uses the
 # system in DIR instead of this host's files. To create a minimal one:
 #
-#   debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,liblmdb0,libnghttp2-14 bookworm DIR
+#   debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,ca-certificates,liblmdb0,libnghttp2-14 bookworm DIR
 #
 # Needs root and systemd-nspawn. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
 set -u
