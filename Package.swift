@@ -70,7 +70,7 @@ let sources: [Target] = [
 
     // Network.
     module("RaftTransportUnix", core + sockets + ["RaftPlatform", "CRaftChecksum", deque]),
-    module("RaftNetwork", core + ["RaftPlatform", nioCore, nioPosix] + tls),
+    module("RaftNetwork", core + ["RaftFiles", "RaftPlatform", nioCore, nioPosix] + tls),
 
     // Observation.
     module("RaftTracing", ["RaftCoding", "RaftPlatform", logging, tracing]),
@@ -148,7 +148,7 @@ let sources: [Target] = [
         in: "Plugins/SQLite/Hrana"),
     plugin(
         "RaftTracingOTLP",
-        ["RaftMembership", "RaftTracing", "RaftDaemon", nioCore, nioPosix, nioHTTP1, deque, tracing] + tls,
+        ["RaftMembership", "RaftTracing", "RaftDaemon", "RaftFiles", nioCore, nioPosix, nioHTTP1, deque, tracing] + tls,
         in: "Plugins/OTLP"),
     plugin("RaftStorageSQLite", core + ["RaftCoding", "RaftFiles", sqlite], in: "Plugins/StorageSQLite"),
     plugin(

@@ -1,15 +1,12 @@
 import RaftCore
-import RaftPlatform
+import RaftFiles
 
-/// The bytes of the files of a certificate.
+/// The contents of the files of a certificate.
 struct FileContents: Equatable, Sendable {
-    let certificate: [UInt8]
+    let certificate: PEMFile
     /// Nil if the other files are checked without the key.
-    let key: [UInt8]?
-    let authorities: [UInt8]
-
-    /// The greatest size of a file in bytes. A larger one does not have certificates.
-    private static let largest = 1 << 20
+    let key: PEMFile?
+    let authorities: PEMFile
 
     init(_ files: TLSFiles, withKey: Bool = true) throws(TransportError) {
         certificate = try Self.read(files.certificate, "certificate")
@@ -17,21 +14,20 @@ struct FileContents: Equatable, Sendable {
         authorities = try Self.read(files.authorities, "CA file")
     }
 
-    private static func read(_ path: String, _ kind: String) throws(TransportError) -> [UInt8] {
-        func wrong(_ why: String, isUnavailable: Bool = true) -> TransportError {
-            var error = TransportError("\(kind) \(path) cannot be read: \(why)")
-            error.isFileUnavailable = isUnavailable
-            return error
-        }
-        let bytes: [UInt8]
+    private static func read(_ path: String, _ kind: String) throws(TransportError) -> PEMFile {
         do {
-            // Symbolic links are followed: Kubernetes mounts secrets that way.
-            bytes = try Descriptor<SystemError>(path: path, flags: O_RDONLY).read(at: nil, count: largest + 1)
+            return try PEMFile(path: path)
         } catch {
-            throw wrong("\(error)")
+            throw TransportError(error, of: kind)
         }
-        guard bytes.count <= largest else { throw wrong("it is larger than \(largest) bytes", isUnavailable: false) }
-        guard !bytes.isEmpty else { throw wrong("it is empty") }
-        return bytes
+    }
+}
+
+extension TransportError {
+    /// Creates the error of a file of this kind, such as `private key`.
+    init(_ error: TextFileError, of kind: String) {
+        let isUnavailable = error.code == .unavailable
+        self.init("\(kind) \(error.file) cannot be \(isUnavailable ? "read" : "used"): \(error.message)")
+        isFileUnavailable = isUnavailable
     }
 }

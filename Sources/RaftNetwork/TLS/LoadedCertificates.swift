@@ -4,6 +4,7 @@ import RaftCore
 #if TLS
 import NIOEmbedded
 import NIOSSL
+import RaftFiles
 import Synchronization
 
 /// The certificates of one set of files, ready for connections.
@@ -24,9 +25,8 @@ struct LoadedCertificates: Sendable {
     /// - Parameter now: The time in seconds since 1970.
     /// - Throws: One line that names the file and says what to do.
     init(_ files: TLSFiles, _ contents: FileContents, for use: Certificates.Use, at now: Int64) throws(TransportError) {
-        let chain = try Self.parse(contents.certificate, else: "\(files.certificate) has no valid certificate")
-        var trusted = try Self.parse(
-            contents.authorities, else: "\(files.authorities) has no valid CA certificate")
+        let chain = try Self.certificates(in: contents.certificate, "certificate")
+        var trusted = try Self.certificates(in: contents.authorities, "CA file")
         let members = files.members
         if let members, let problem = CertifiedIdentity.problem(withSharedName: members) {
             throw TransportError("“\(members)” \(problem)")
@@ -52,7 +52,7 @@ struct LoadedCertificates: Sendable {
         let client: NIOSSLContext
         let server: ServerContexts
         do throws(TransportError) {
-            let key = try Self.key(contents.key, in: files.key)
+            let key = try Self.key(in: contents.key)
             (client, server) = try Self.contexts(
                 chain: [leaf] + intermediates, key: key, authorities: authorities, files: files, use: use)
         } catch {
@@ -118,20 +118,21 @@ struct LoadedCertificates: Sendable {
 
     // MARK: Loading
 
-    private static func parse(_ bytes: [UInt8], else problem: String) throws(TransportError) -> [CertificateFields] {
-        guard let certificates = try? NIOSSLCertificate.fromPEMBytes(bytes) else {
-            throw TransportError("\(problem): write it in PEM format")
+    private static func certificates(in file: PEMFile, _ kind: String) throws(TransportError) -> [CertificateFields] {
+        do {
+            return try file.certificates(NIOSSLCertificate.fromPEMBytes).map { CertificateFields($0) }
+        } catch {
+            throw TransportError(error, of: kind)
         }
-        return certificates.map { CertificateFields($0) }
     }
 
-    private static func key(_ bytes: [UInt8]?, in file: String) throws(TransportError) -> NIOSSLPrivateKey {
-        guard let bytes else { return NIOSSLPrivateKey(customPrivateKey: AbsentKey()) }
-        if let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) { return key }
-        throw TransportError(
-            String(decoding: bytes, as: UTF8.self).contains("ENCRYPTED")
-                ? "private key \(file) has a password: remove it with openssl pkey"
-                : "\(file) has no valid private key: write it in PEM format")
+    private static func key(in file: PEMFile?) throws(TransportError) -> NIOSSLPrivateKey {
+        guard let file else { return NIOSSLPrivateKey(customPrivateKey: AbsentKey()) }
+        do {
+            return try file.privateKey { try NIOSSLPrivateKey(bytes: $0, format: .pem) }
+        } catch {
+            throw TransportError(error, of: "private key")
+        }
     }
 
     /// The algorithms of all usable keys. By default, BoringSSL signs with P-521 and Ed25519, but rejects them.

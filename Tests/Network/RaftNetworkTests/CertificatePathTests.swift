@@ -244,7 +244,7 @@ struct CertificatePathTests {
             try $0.issue("member-1", uri: uri, signer: "root")
             try $0.run("cp root.pem authorities.pem")
         },
-        Fault("member-1.key has a password") {
+        Fault("member-1.key cannot be used: the private key in line 1 has a password") {
             try $0.run("openssl pkey -in member-1.key -aes256 -passout pass:word -out new && mv new member-1.key")
         },
     ]

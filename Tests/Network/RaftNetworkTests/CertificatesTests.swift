@@ -34,11 +34,28 @@ struct CertificatesTests {
         #expect(try loadingError(files("absent")).hasSuffix("absent.pem cannot be read: No such file or directory"))
         #expect(
             try loadingError(files(key: "member-2")).contains("member-2.key is not the private key of certificate"))
-        #expect(try loadingError(files(authorities: "authority.key")).contains("write it in PEM format"))
+        #expect(try loadingError(files(authorities: "authority.key")).contains("in line 1, but no certificate"))
         try certificates.issue("member-2", uri: "https://example.com")
         let nameless = try loadingError(files("member-2"))
         #expect(nameless.contains("member-2.pem names no owner"))
         #expect(nameless.contains("URI:raft://CLUSTER/members/1"))
+    }
+
+    @Test("Every authority of a bundle is trusted, also behind a byte order mark or indented")
+    func bundle() throws {
+        try certificates.issueAuthority("second")
+        try certificates.issue("member-1", uri: "raft://demo/members/1", signer: "second")
+        let mark = #"printf '\357\273\277'"#
+        try certificates.run(
+            """
+            { \(mark); cat second.pem authorities.pem; } >marked.pem
+            { cat authorities.pem; sed 's/^/  /' second.pem; } >indented.pem
+            for file in member-1.pem member-1.key; do { \(mark); cat $file; } >new; mv new $file; done
+            """)
+        let owner = CertifiedIdentity.member(1, cluster: "demo")
+        #expect(throws: TransportError.self) { try Certificates.check(files(), of: owner) }
+        try Certificates.check(files(authorities: "marked.pem"), of: owner)
+        try Certificates.check(files(authorities: "indented.pem"), of: owner)
     }
 
     @Test("The certificate of another node is rejected, and the error names both nodes (N3)")
