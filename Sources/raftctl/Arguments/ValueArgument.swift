@@ -1,3 +1,4 @@
+import RaftFiles
 import RaftPlatform
 
 /// Reads a value from the command line: the text itself, or standard input if the text is `-`.
@@ -5,6 +6,29 @@ enum ValueArgument {
     static func bytes(_ text: String, atMost limit: Int) throws(Failure) -> [UInt8] {
         guard text == "-" else { return Array(text.utf8) }
         return try standardInput("the value", atMost: limit)
+    }
+
+    /// Like `bytes`, for a value that is text and not data, such as JSON.
+    static func text(_ text: String, atMost limit: Int) throws(Failure) -> String {
+        text == "-" ? try standardInputText(atMost: limit) : text
+    }
+
+    /// Reads standard input to its end, as text.
+    static func standardInputText(atMost limit: Int) throws(Failure) -> String {
+        do {
+            return try TextFile.standardInput(maximumBytes: limit).text
+        } catch {
+            throw Failure(error)
+        }
+    }
+
+    /// Returns the text of one line of standard input.
+    static func decode(line: [UInt8], number: Int) throws(Failure) -> String {
+        do {
+            return try TextFile(bytes: line, name: "standard input", firstLine: number).text
+        } catch {
+            throw Failure(error)
+        }
     }
 
     /// Reads standard input to its end.

@@ -20,7 +20,7 @@ struct ProposeCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try global.client(isOperator: false)
-        let json = try ValueArgument.bytes(command, atMost: RaftOptions().maximumCommandBytes)
+        let json = Array(try ValueArgument.text(command, atMost: RaftOptions().maximumCommandBytes).utf8)
         let command = try await asking { () async throws(RaftError) in
             try await client.translate(json, .command)
         }
@@ -52,7 +52,7 @@ struct QueryCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try global.client(isOperator: false)
-        let json = try ValueArgument.bytes(query, atMost: RaftOptions().maximumCommandBytes)
+        let json = Array(try ValueArgument.text(query, atMost: RaftOptions().maximumCommandBytes).utf8)
         let answer = try await asking { () async throws(RaftError) in
             let query = try await client.translate(json, .query)
             return try await client.translate(

@@ -48,7 +48,7 @@ struct TransactionCommand: AsyncParsableCommand {
         if eachLine { return try await global.withKeyValue(runLines) }
         let text =
             readsStandardInput
-            ? try TransactionText(text: try ValueArgument.standardInput("the transaction", atMost: Self.maximumBytes))
+            ? try TransactionText(text: try ValueArgument.standardInputText(atMost: Self.maximumBytes))
             : TransactionText(arguments: words)
         let transaction = try text.transaction()
         let (result, index) = try await global.withKeyValue { try await Self.run(transaction, $0) }
@@ -58,7 +58,8 @@ struct TransactionCommand: AsyncParsableCommand {
     private func runLines(_ calls: KeyValueCalls) async throws {
         for number in 1... {
             guard let line = try ValueArgument.nextLine("line \(number)", atMost: Self.maximumBytes) else { return }
-            let text = try TransactionText(text: line, firstLine: number)
+            let text = try TransactionText(
+                text: try ValueArgument.decode(line: line, number: number), firstLine: number)
             guard !text.isEmpty else { continue }
             let transaction = try text.transaction()
             do {

@@ -23,10 +23,11 @@ struct TransactionText {
         words = arguments.enumerated().map { Word(bytes: Array($1.utf8), place: "word \($0 + 1)") }[...]
     }
 
-    /// Splits text into words at white space. A word in double quotes may contain any bytes. `#` begins a comment.
-    init(text: [UInt8], firstLine: Int = 1) throws(Failure) {
+    /// Splits text into words at white space. A word in double quotes may have any bytes as escapes. `#` begins a comment.
+    init(text: String, firstLine: Int = 1) throws(Failure) {
         words = []
-        for (number, line) in text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated() {
+        let lines = Array(text.utf8).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        for (number, line) in lines.enumerated() {
             let place = "line \(firstLine + number)"
             var rest = line.drop(while: Self.isSpace)
             while let first = rest.first, first != UInt8(ascii: "#") {

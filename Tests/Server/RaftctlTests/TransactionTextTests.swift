@@ -6,7 +6,7 @@ import Testing
 @Suite("raftctl txn reads a transaction from words")
 struct TransactionTextTests {
     private func parse(_ text: String) throws(Failure) -> KeyValueTransaction {
-        try TransactionText(text: Array(text.utf8)).transaction()
+        try TransactionText(text: text).transaction()
     }
 
     @Test("Each condition and each operation has its meaning")
