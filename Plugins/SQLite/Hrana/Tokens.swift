@@ -26,28 +26,32 @@ struct Tokens {
     init() {}
 
     init(readingFrom path: String) throws(Problem) {
-        var bytes: [UInt8]
+        let file: TextFile
         do {
-            let file = try File(opening: path)
-            bytes = [UInt8](repeating: 0, count: min(try file.size(), Self.maximumBytes + 1))
-            let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
-            bytes.removeSubrange(count...)
+            file = try TextFile(path: path, maximumBytes: Self.maximumBytes, allowsPipe: false)
         } catch {
-            throw Problem(description: "cannot be read: \(error)", isUnreadable: true)
+            // A comment in another encoding is a mistake like any other, which leaves the correct lines valid.
+            var remaining = Tokens()
+            _ = remaining.add(String(decoding: error.bytes, as: UTF8.self))
+            throw Problem(
+                description: "\(path) cannot be read: \(error.message)", isUnreadable: error.code == .unavailable,
+                remaining: remaining)
         }
-        guard bytes.count <= Self.maximumBytes else { throw Problem(description: "\(path) is larger than 1 MiB") }
-        try self.init(String(decoding: bytes, as: UTF8.self), path: path)
+        try self.init(file.text, path: path)
     }
 
     init(_ text: String, path: String) throws(Problem) {
+        if let mistake = add(text) { throw Problem(description: "\(path):\(mistake)", remaining: self) }
+    }
+
+    /// Adds the tokens of all correct lines, and returns the first mistake after the number of its line.
+    private mutating func add(_ text: String) -> String? {
         var mistake: String?
-        for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
-            let words = line.split(whereSeparator: \.isWhitespace)
-            guard let first = words.first, !first.hasPrefix("#") else { continue }
-            guard let message = addLine(words) else { continue }
-            mistake = mistake ?? "\(path):\(index + 1): \(message)"
+        for line in TextFile.lines(of: text) where !line.text.hasPrefix("#") {
+            guard let message = addLine(line.text.split(whereSeparator: \.isWhitespace)) else { continue }
+            mistake = mistake ?? "\(line.number): \(message)"
         }
-        if let mistake { throw Problem(description: mistake, remaining: self) }
+        return mistake
     }
 
     /// Adds the token of a line, and returns the line's mistake, if any.

@@ -1,3 +1,4 @@
+import RaftFiles
 import RaftPlatform
 
 #if canImport(FoundationEssentials)
@@ -80,28 +81,11 @@ public struct RaftSettings: Sendable {
     }
 
     private static func read(_ path: String) throws -> String {
-        func wrong(_ why: String) -> SettingsError { SettingsError("cannot read \(path): \(why)") }
-        // Pipes work too, so that a configuration can be generated: --config /dev/stdin.
-        // Streams of the C library are not used, because the process could not exit while one is being read.
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw wrong(SystemError.last().description) }
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: largestFile + 1)
-        var size = 0
-        while size < bytes.count {
-            let count = bytes.withUnsafeMutableBytes { buffer in
-                let rest = UnsafeMutableRawBufferPointer(rebasing: buffer[size...])
-                return RaftPlatform.read(file, rest.baseAddress, rest.count)
-            }
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw wrong(SystemError.last().description) }
-            if count == 0 { break }
-            size += count
+        do {
+            // Pipes work too, so that settings can be generated: --config /dev/stdin.
+            return try TextFile(path: path, maximumBytes: largestFile).text
+        } catch {
+            throw SettingsError(error.description)
         }
-        guard size <= largestFile else { throw wrong("it is larger than \(largestFile) bytes") }
-        guard let text = String(validating: bytes[..<size], as: UTF8.self) else {
-            throw wrong("it is not valid UTF-8")
-        }
-        return text
     }
 }

@@ -11,13 +11,17 @@ extension SettingsSource {
         } catch let error as SettingsError {
             throw error
         } catch let error as YamlError {
-            throw Self.syntaxError(error, path)
+            throw Self.syntaxError(error, path).namingHiddenCharacter(in: text, isSyntax: true)
         } catch {
             throw SettingsError(at: .file(path, line: 1, column: 1), "is not valid YAML: \(error)")
         }
         // A file may be empty, because all settings can come from other sources.
         guard let root else { return }
-        try visit(root, section: "", path: path, table: table)
+        do {
+            try visit(root, section: "", path: path, table: table)
+        } catch {
+            throw error.namingHiddenCharacter(in: text, isSyntax: false)
+        }
     }
 
     /// Returns the only document that is not empty; nil if there is none. Templates leave a `---` at the end.
@@ -175,8 +179,12 @@ extension SettingsSource {
             return SettingsError(at: at(mark), "is not valid YAML: \(problem)")
         case .duplicatedKeysInMapping(let names, let context):
             return SettingsError(at: at(context.mark), "\(names.joined(separator: ", ")) is given twice")
-        case .reader(let problem, _, _, _):
-            return SettingsError(at: .file(path, line: 1, column: 1), "is not valid UTF-8: \(problem)")
+        case .reader(_, let offset, let value, let text):
+            // The text is valid UTF-8, so the reader can only have met a character that YAML forbids.
+            let lines = text.prefix(offset ?? 0).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+            return SettingsError(
+                at: .file(path, line: lines.count, column: (lines.last?.count ?? 0) + 1),
+                "has the control character 0x\(String(value, radix: 16, uppercase: true)): remove it")
         default:
             return SettingsError(at: .file(path, line: 1, column: 1), "is not valid YAML")
         }

@@ -83,6 +83,19 @@ struct SettingsErrorTests {
         try expect(mistake, Self.base + mistake.yaml + "\n")
     }
 
+    @Test(
+        "A character that a reader cannot see is named with its line",
+        arguments: [
+            Mistake("raft:\n\theartbeat: 50ms", at: "4:1", "line 4 is indented with a tab: use spaces"),
+            Mistake(
+                "cluster:\u{A0}a\nbootstrap: true", at: "4:1", "line 3 has an invisible no-break space in column 9"),
+            Mistake("clu\u{200B}ster: a", at: "3:1", "line 3 has an invisible zero width space in column 4: remove it"),
+            Mistake("# é\u{1A}", at: "3:4", "has the control character 0x1A"),
+        ])
+    func hiddenCharacter(_ mistake: Mistake) throws {
+        try expect(mistake, Self.base + mistake.yaml + "\n")
+    }
+
     @Test("Aliases that expand to a huge file")
     func nestedAliases() throws {
         var key = "&a0 [x, x, x, x, x, x, x, x]"
