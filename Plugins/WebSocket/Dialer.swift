@@ -28,9 +28,7 @@ struct Dialer: Sendable {
                 "address \(text) is in clear text, so others could read the secret and take part in the cluster: use "
                     + "wss://, or set allowInsecureTCP of the transport websocket if you trust the network")
         }
-        guard !address.usesTLS || ClientTLS.isAvailable else {
-            throw TransportError("address \(text) needs TLS, which this program lacks: build it with the trait TLS")
-        }
+        if address.usesTLS { try tls.checkAvailable(for: address) }
         return address
     }
 

@@ -73,8 +73,8 @@ final class SecretsFile: Sendable {
     init(at path: String, tracer: RaftTracer) throws(WebSocketTransport.OptionError) {
         self.path = path
         self.tracer = tracer
-        let lines = try Self.readLines(path)
-        try Self.check(lines, of: path)
+        let (lines, mistake) = Self.read(path)
+        if let mistake { throw mistake }
         state = Mutex(State(secrets: lines.map(Secret.init)))
     }
 
@@ -100,17 +100,15 @@ final class SecretsFile: Sendable {
     func reload() {
         let old = state.withLock { $0 }
         var new = State(secrets: old.secrets)
-        var lines: [[UInt8]] = []
-        do {
-            lines = try Self.readLines(path)
-            try Self.check(lines, of: path)
-            new.secrets = lines.map { line in old.secrets.first { $0.matches(line) } ?? Secret(line) }
-        } catch {
+        let (lines, mistake) = Self.read(path)
+        if let mistake {
             // A node cannot work without a secret, and an editor or a secret store may be replacing the file just now.
             let remaining = Self.secrets(remainingOf: old.secrets, in: lines)
             if !remaining.isEmpty { new.secrets = remaining }
             let effect = remaining.isEmpty ? "the old secrets stay in use" : "the secrets were reloaded only in part"
-            new.problem = "\(effect): \(error.message)"
+            new.problem = "\(effect): \(mistake.message)"
+        } else {
+            new.secrets = lines.map { line in old.secrets.first { $0.matches(line) } ?? Secret(line) }
         }
         let hasChanged = !new.secrets.elementsEqual(old.secrets, by: ===)
         guard hasChanged || new.problem != old.problem else { return }
@@ -141,34 +139,29 @@ final class SecretsFile: Sendable {
         return Secret.lengths.contains(line.count) && line.allSatisfy(visible.contains)
     }
 
-    /// Returns the lines of the file that are not empty.
-    private static func readLines(_ path: String) throws(WebSocketTransport.OptionError) -> [[UInt8]] {
-        var bytes = [UInt8](repeating: 0, count: maximumBytes + 1)
+    /// Returns the lines of the file that are not blank, and the reason why they are not its secrets, if there is one.
+    private static func read(_ path: String) -> (lines: [[UInt8]], mistake: WebSocketTransport.OptionError?) {
+        func lines(of text: String) -> [[UInt8]] { TextFile.lines(of: text).map { Array($0.text.utf8) } }
         do {
-            let file = try File(opening: path)
-            let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
-            bytes.removeSubrange(count...)
+            let found = lines(of: try TextFile(path: path, maximumBytes: maximumBytes, allowsPipe: false).text)
+            return (found, Self.mistake(in: found, of: path).map { .init(option: "secretsFile", message: $0) })
         } catch {
-            throw .init(option: "secretsFile", message: "\(path) cannot be read: \(error)", isUnreadable: true)
+            let mistake = WebSocketTransport.OptionError(
+                option: "secretsFile", message: "\(path) cannot be read: \(error.message)",
+                isUnreadable: error.code == .unavailable)
+            // A line in another encoding must not delay the revocation of a secret either.
+            return (lines(of: String(decoding: error.bytes, as: UTF8.self)), mistake)
         }
-        guard bytes.count <= maximumBytes else {
-            throw .init(option: "secretsFile", message: "\(path) must have one or two secrets, but is too large")
-        }
-        return bytes.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }.map { Array($0) }
     }
 
-    /// Checks that the lines are one or two secrets. An error never quotes them.
-    private static func check(_ lines: [[UInt8]], of path: String) throws(WebSocketTransport.OptionError) {
-        func problem(_ message: String) -> WebSocketTransport.OptionError {
-            WebSocketTransport.OptionError(option: "secretsFile", message: message)
-        }
+    /// Returns why the lines are not one or two secrets, without quoting them; nil if they are.
+    private static func mistake(in lines: [[UInt8]], of path: String) -> String? {
         guard (1...2).contains(lines.count) else {
-            throw problem("\(path) must have one or two secrets, each on a line, as from “openssl rand -hex 32”")
+            return "\(path) must have one or two secrets, each on a line, as from “openssl rand -hex 32”"
         }
-        guard let index = lines.firstIndex(where: { !isSecret($0) }) else { return }
-        throw problem(
-            "secret \(index + 1) in \(path) must have 32 to 512 ASCII characters and no spaces, as from "
-                + "“openssl rand -hex 32”")
+        guard let index = lines.firstIndex(where: { !isSecret($0) }) else { return nil }
+        return "secret \(index + 1) in \(path) must have 32 to 512 ASCII characters and no spaces, as from "
+            + "“openssl rand -hex 32”"
     }
 }
 

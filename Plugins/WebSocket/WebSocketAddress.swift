@@ -5,7 +5,7 @@ import RaftCore
 struct WebSocketAddress: Sendable {
     let text: String
     let usesTLS: Bool
-    /// The host and the port as they are written, for the header `Host`.
+    /// The value of the header `Host`, which has the port only if that is not the default (RFC 6455, section 4.1).
     let authority: String
     let socket: RaftAddress
     let path: String
@@ -21,11 +21,12 @@ struct WebSocketAddress: Sendable {
         let rest = text.dropFirst(scheme.count)
         self.text = text
         usesTLS = scheme == "wss://"
-        authority = String(rest.prefix { $0 != "/" })
-        path = String(rest.dropFirst(authority.count))
-        let hasPort = authority.contains(":") && !authority.hasSuffix("]")
-        let port = hasPort ? "" : usesTLS ? ":443" : ":80"
-        guard let socket = try? RaftAddress("tcp:\(authority)\(port)"), socket.port != 0 else {
+        let written = rest.prefix { $0 != "/" }
+        path = String(rest.dropFirst(written.count))
+        let defaultPort = usesTLS ? ":443" : ":80"
+        authority = String(written.dropLast(written.hasSuffix(defaultPort) ? defaultPort.count : 0))
+        let hasPort = written.contains(":") && !written.hasSuffix("]")
+        guard let socket = try? RaftAddress("tcp:\(written)\(hasPort ? "" : defaultPort)"), socket.port != 0 else {
             throw TransportError("address \(text) has no valid host and port: write \(scheme)HOST:PORT/PATH")
         }
         self.socket = socket

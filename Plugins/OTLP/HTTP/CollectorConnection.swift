@@ -165,7 +165,7 @@ final class CollectorConnection: ChannelInboundHandler, @unchecked Sendable {
         let isOtherProtocol = (error as? HTTPParserError).map { $0 != .invalidEOFState } ?? false
         let advice =
             "the response is not HTTP/1.1: check the scheme, and use the collector's port for HTTP, usually 4318"
-        close(because: isOtherProtocol ? advice : "\(error)")
+        close(because: isOtherProtocol ? advice : ClientTLS.describe(error))
     }
 
     func channelInactive(context: ChannelHandlerContext) {

@@ -14,7 +14,7 @@ struct Endpoint: Sendable, CustomStringConvertible {
     /// A DNS name or an IP address, without the brackets of IPv6.
     let host: String
     let port: Int
-    /// The value of the header `Host`.
+    /// The value of the header `Host`. It lacks a default port, with which a proxy that routes by name finds no route.
     let authority: String
     /// The path, percent-encoded. It begins with a slash.
     let path: String
@@ -34,8 +34,9 @@ struct Endpoint: Sendable, CustomStringConvertible {
         self.given = given
         usesTLS = scheme == "https"
         host = name.hasPrefix("[") ? String(name.dropFirst().dropLast()) : name
-        port = url.port ?? (usesTLS ? 443 : 80)
-        authority = name + (url.port.map { ":\($0)" } ?? "")
+        let defaultPort = usesTLS ? 443 : 80
+        port = url.port ?? defaultPort
+        authority = port == defaultPort ? name : "\(name):\(port)"
         let path = url.percentEncodedPath
         if isBase {
             self.path = path + (path.hasSuffix("/") ? "" : "/") + "v1/traces"

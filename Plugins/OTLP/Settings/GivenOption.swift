@@ -1,10 +1,5 @@
 import RaftDaemon
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import RaftFiles
 
 /// The text of an option, and where the user has given it: in a setting, or in one of OpenTelemetry's variables.
 struct GivenOption: Sendable {
@@ -14,13 +9,6 @@ struct GivenOption: Sendable {
     /// The environment variable; nil if the text is the value of the setting.
     var variable: String?
 
-    /// Whether the text is the path of a regular file. Reading anything else, such as a pipe, can block for ever.
-    var namesRegularFile: Bool {
-        let path = URL(filePath: text).resolvingSymlinksInPath().path
-        let attributes = try? FileManager.default.attributesOfItem(atPath: path)
-        return attributes?[.type] as? FileAttributeType == .typeRegular
-    }
-
     /// Returns an error about this option.
     /// - Parameter message: The mistake and its correction, as in `is not a URL: …`.
     func problem(_ message: String) -> OptionProblem {
@@ -28,14 +16,20 @@ struct GivenOption: Sendable {
         return OptionProblem(setting: setting, variable: variable, message: subject + message)
     }
 
-    /// Returns an error about the file that this option names.
+    /// Returns what `read` makes of the file that this option names.
     ///
-    /// It does not quote a variable, in which a common mistake is to put the private key instead of its path.
-    func fileProblem(expected: String) -> OptionProblem {
-        let message = variable == nil ? "names \(text), which is not \(expected)" : "is not the path of \(expected)"
-        var unreadable = problem(message)
-        unreadable.isUnreadableFile = true
-        return unreadable
+    /// An error does not quote a variable, in which a common mistake is to put the private key instead of its path.
+    func readFile<Content>(
+        expecting expected: String, _ read: (_ path: String) throws(TextFileError) -> Content
+    ) throws(OptionProblem) -> Content {
+        do {
+            return try read(text)
+        } catch {
+            let subject = variable == nil ? "names \(text), which is not" : "is not the path of"
+            var unreadable = problem("\(subject) \(expected): \(error.message)")
+            unreadable.isUnreadableFile = true
+            throw unreadable
+        }
     }
 
     /// Returns the entries of a text such as `name=value,other=a%20b`, which is W3C Baggage without metadata.

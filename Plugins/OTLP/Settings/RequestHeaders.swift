@@ -1,10 +1,5 @@
 import NIOHTTP1
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import RaftFiles
 
 /// The headers that the user adds to each request.
 ///
@@ -39,20 +34,18 @@ enum RequestHeaders: Sendable {
     }
 
     private static func read(_ file: GivenOption) throws(OptionProblem) -> HTTPHeaders {
-        guard file.namesRegularFile, let bytes = try? Data(contentsOf: URL(filePath: file.text)),
-            bytes.count <= maximumFileBytes
-        else {
-            throw file.fileProblem(expected: "a readable file of at most 64KiB")
+        let content = try file.readFile(expecting: "a readable file") { path throws(TextFileError) in
+            try TextFile(path: path, maximumBytes: maximumFileBytes, allowsPipe: false)
         }
         var headers = HTTPHeaders()
-        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        for (position, line) in lines.enumerated() where !line.trimmed.isEmpty && !line.trimmed.hasPrefix("#") {
+        for line in content.lines where !line.text.hasPrefix("#") {
             func wrong(_ mistake: String) -> OptionProblem {
-                file.problem("names \(file.text), which has a mistake in line \(position + 1): \(mistake)")
+                file.problem("names \(file.text), which has a mistake in line \(line.number): \(mistake)")
             }
-            guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else { throw wrong("write NAME: VALUE") }
-            let name = line[..<colon].trimmed
-            let value = line[colon...].dropFirst().trimmed
+            let bytes = line.text.utf8
+            guard let colon = bytes.firstIndex(of: UInt8(ascii: ":")) else { throw wrong("write NAME: VALUE") }
+            let name = bytes[..<colon].trimmed
+            let value = bytes[colon...].dropFirst().trimmed
             if let mistake = mistake(name: name, value: value) { throw wrong(mistake) }
             headers.add(name: name, value: value)
         }

@@ -229,6 +229,18 @@ struct OTLPExporterTests {
         withExtendedLifetime(directory) {}
     }
 
+    @Test("A host without certificate authorities says what an https endpoint lacks")
+    func withoutAuthorities() throws {
+        let directory = try TemporaryDirectory()
+        let empty = try directory.write("", to: "authorities")
+        let options = try makeOptions("endpoint: 'https://a'")
+        let thrown = #expect(throws: OptionProblem.self) {
+            _ = try options.tls.makeHandler(for: options.endpoint, system: .file(empty))
+        }
+        #expect(thrown?.message.contains("install the package ca-certificates") == true)
+        withExtendedLifetime(directory) {}
+    }
+
     @Test("A node does not start with files for TLS that it cannot use")
     func wrongFiles() throws {
         let directory = try TemporaryDirectory()

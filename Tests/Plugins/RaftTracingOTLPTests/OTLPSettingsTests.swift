@@ -168,11 +168,19 @@ struct OTLPSettingsTests {
         #expect(line.hasPrefix(message), "\(line)")
     }
 
+    @Test(
+        "The header Host has a port only if it is not the default of the scheme",
+        arguments: [("http://a:80", "a"), ("https://[::1]:443", "[::1]"), ("https://a:80", "a:80"), ("http://a", "a")])
+    func host(url: String, header: String) throws {
+        #expect(try Endpoint(GivenOption(text: url, setting: "endpoint"), isBase: true).authority == header)
+    }
+
     @Test("Neither check nor an error prints a header of the file or of the variable")
     func secrets() throws {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/headers"
-        try Data("# The token.\r\nAuthorization: Bearer s3cr3t\r\n\ns3cr3t\n".utf8).write(to: URL(filePath: path))
+        try Data("\u{FEFF}# The token.\r\nAuthorization: Bearer s3cr3t\r\n\ns3cr3t\n".utf8).write(
+            to: URL(filePath: path))
         let environment = [Self.prefix + "HEADERS": "a=s3cr3t"]
         #expect(try !load("headersFile: \(path)", environment: environment).report.contains("s3cr3t"))
         let line = try problem("headersFile: \(path)")

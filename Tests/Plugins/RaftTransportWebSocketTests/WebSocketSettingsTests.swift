@@ -7,6 +7,10 @@ import Testing
 @testable import RaftService
 @testable import RaftTransportWebSocket
 
+#if TLS
+import NIOSSL
+#endif
+
 @Suite("The settings and addresses of the transport websocket", .timeLimit(.minutes(1)))
 struct WebSocketSettingsTests {
     /// Returns the line with which a node rejects these values of `--set`; nil if it accepts them.
@@ -129,6 +133,25 @@ struct WebSocketSettingsTests {
         #expect(address.socket.description == socket)
         #expect(address.path == "/raft/a")
     }
+
+    @Test(
+        "The header Host has a port only if it is not the default of the scheme",
+        arguments: [
+            ("wss://a:443/r", "a"), ("ws://a:80/r", "a"), ("ws://[::1]:80/r", "[::1]"), ("ws://a/r", "a"),
+            ("wss://a:80/r", "a:80"), ("ws://a:443/r", "a:443"), ("ws://a:8080/r", "a:8080"),
+        ])
+    func host(text: String, header: String) throws {
+        #expect(try WebSocketAddress(text).authority == header)
+    }
+
+    #if TLS
+    @Test("A host without certificate authorities has a transport, which says what wss:// lacks")
+    func withoutAuthorities() throws {
+        let tls = try ClientTLS(authorities: nil, system: .file("/missing"))
+        let error = #expect(throws: TransportError.self) { try tls.checkAvailable(for: WebSocketAddress("wss://a/r")) }
+        #expect(error?.message.contains("install the package ca-certificates") == true)
+    }
+    #endif
 
     @Test("The guide has the current table of settings")
     func guide() throws {
