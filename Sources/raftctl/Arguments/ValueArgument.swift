@@ -5,7 +5,14 @@ import RaftPlatform
 enum ValueArgument {
     static func bytes(_ text: String, atMost limit: Int) throws(Failure) -> [UInt8] {
         guard text == "-" else { return Array(text.utf8) }
-        return try standardInput("the value", atMost: limit)
+        let bytes: [UInt8]?
+        do {
+            bytes = try Descriptor<SystemError>(duplicating: STDIN_FILENO, name: "-").readToEnd(atMost: limit)
+        } catch {
+            throw Failure(.failed, "standard input cannot be read: \(error)")
+        }
+        guard let bytes else { throw Failure(.refused, "the value from standard input is larger than \(limit) bytes") }
+        return bytes
     }
 
     /// Like `bytes`, for a value that is text and not data, such as JSON.
@@ -31,12 +38,6 @@ enum ValueArgument {
         }
     }
 
-    /// Reads standard input to its end.
-    /// - Parameter subject: The name of its content in an error.
-    static func standardInput(_ subject: String, atMost limit: Int) throws(Failure) -> [UInt8] {
-        try contents(of: STDIN_FILENO, named: "standard input", subject, atMost: limit)
-    }
-
     /// Reads the next line of standard input, without its newline; nil at the end of the input.
     static func nextLine(_ subject: String, atMost limit: Int) throws(Failure) -> [UInt8]? {
         var bytes: [UInt8] = []
@@ -52,25 +53,5 @@ enum ValueArgument {
             bytes.append(byte)
         }
         throw Failure(.refused, "\(subject) from standard input is larger than \(limit) bytes")
-    }
-
-    /// Reads an open file to its end.
-    static func contents(
-        of descriptor: CInt, named name: String, _ subject: String, atMost limit: Int
-    ) throws(Failure) -> [UInt8] {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 64 << 10)
-        while true {
-            let count = chunk.withUnsafeMutableBytes { read(descriptor, $0.baseAddress, $0.count) }
-            if count == 0 { return bytes }
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw Failure(.failed, "\(name) cannot be read: \(SystemError.last())")
-            }
-            bytes += chunk[..<count]
-            guard bytes.count <= limit else {
-                throw Failure(.refused, "\(subject) from \(name) is larger than \(limit) bytes")
-            }
-        }
     }
 }
