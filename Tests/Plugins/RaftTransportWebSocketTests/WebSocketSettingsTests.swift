@@ -106,7 +106,7 @@ struct WebSocketSettingsTests {
             """
         let settings = try NodeSettings(yaml: yaml, path: "node.yaml", settings: [], registry: registry)
         let node = try StoppedNode(settings, registry)
-        try node.check(address: "ws://node-1:80/raft")
+        #expect(try node.checked(address: "ws://node-1:80/raft") == "ws://node-1:80/raft")
         let error = #expect(throws: DaemonError.self) {
             try QuorumRecovery(of: node, survivors: [.init(id: 1)], address: address)
         }
