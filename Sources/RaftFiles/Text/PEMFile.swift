@@ -21,10 +21,10 @@ public struct PEMFile: Equatable, Sendable {
     private let file: TextFile
     private var blocks: [Block] = []
 
-    /// Reads a file, and splits it into its blocks. Text between them, such as that of `openssl x509 -text`, is ignored.
+    /// Reads a file, and splits it into its blocks. Text between them is ignored, as from `openssl x509 -text`.
     ///
-    /// The parameters are those of ``TextFile/init(path:maximumBytes:allowsPipe:)``. An empty file counts as unavailable,
-    /// because a secret store may be about to fill it.
+    /// The parameters are those of ``TextFile/init(path:maximumBytes:allowsPipe:)``. An empty file counts as
+    /// unavailable, because a secret store may be about to fill it.
     public init(path: String, allowsPipe: Bool = true) throws(TextFileError) {
         do {
             file = try TextFile(path: path, maximumBytes: Self.maximumBytes, allowsPipe: allowsPipe)

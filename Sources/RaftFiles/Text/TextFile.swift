@@ -120,7 +120,7 @@ public struct TextFileError: Error, Sendable, CustomStringConvertible {
     public let code: Code
     /// The name of the file.
     public let file: String
-    /// What is wrong, in which line, and what to do. It does not name the file.
+    /// The mistake, its line, and the remedy. It does not name the file.
     public let message: String
     /// The content of a file that is not text, by which a caller can recognize its format. Empty for other codes.
     public fileprivate(set) var bytes: [UInt8] = []

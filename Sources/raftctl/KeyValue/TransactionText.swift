@@ -23,7 +23,7 @@ struct TransactionText {
         words = arguments.enumerated().map { Word(bytes: Array($1.utf8), place: "word \($0 + 1)") }[...]
     }
 
-    /// Splits text into words at white space. A word in double quotes may have any bytes as escapes. `#` begins a comment.
+    /// Splits text into words at white space. A word in double quotes may have escapes. `#` begins a comment.
     init(text: String, firstLine: Int = 1) throws(Failure) {
         words = []
         let lines = Array(text.utf8).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)

@@ -55,7 +55,7 @@ struct ImportTests {
         #expect(try bench.rows("SELECT * FROM sqlite_stat1") == [["t", "i", "2 1"]])
     }
 
-    @Test("The database of a program that was killed in a transaction is rejected with the name of its journal")
+    @Test("The database of a program that was killed in a transaction is rejected with that cause")
     func hotJournal() throws {
         let directory = try TemporaryDirectory()
         defer { withExtendedLifetime(directory) {} }
