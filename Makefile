@@ -4,8 +4,6 @@ SWIFT ?= swift
 # SwiftPM passes traits to the compiler in the order of a set. With random hashes, any change of the environment, such as a
 # make inside of make, would give another order, and so rebuild every module of this package.
 override SWIFT := SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT)
-# `make deps` puts LMDB 0.9 there if the system lacks it.
-export PKG_CONFIG_PATH := $(CURDIR)/.build/lmdb/lib/pkgconfig$(if $(PKG_CONFIG_PATH),:$(PKG_CONFIG_PATH))
 PREFIX ?= /usr
 DESTDIR ?=
 # Debug builds compile each module as a whole, in one process: a first build then takes about 40 % less CPU time.
@@ -74,11 +72,13 @@ help:
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
 # uses it too, through etcd's API. With SQL=1, it holds an SQLite database, which curl uses through libSQL's protocol.
-run: TRAITS := default$(if $(filter 1,$(SQL)),$(comma)SQLite,$(if $(filter 1,$(ETCD)),$(comma)Etcd))
+# The storage lmdb cannot use LMDB 1.0, whose previews call themselves 0.9.90.
+run: STORAGE = $(shell pkg-config --exists 'lmdb >= 0.9.90' 2>/dev/null && echo sqlite || echo lmdb)
+run: TRAITS = default$(if $(filter 1 sqlite,$(SQL) $(STORAGE)),$(comma)SQLite)$(if $(filter 1,$(ETCD)),$(comma)Etcd)
 run: deps ## Every day: start three nodes and kill the leader; KEEP=1 leaves them running, ETCD=1 adds etcd's API, SQL=1 serves SQL
 	@scripts/show-progress.sh 'Building raftd and raftctl' bash -c \
 		'for program in raftd raftctl; do $(SWIFT) build $(DEBUG) --traits $(TRAITS) --product $$program || exit; done'
-	@BINARIES=.build-test/debug scripts/run-demo.sh
+	@STORAGE=$(STORAGE) BINARIES=.build-test/debug scripts/run-demo.sh
 
 # One write's trace through a gateway and three nodes.
 trace: deps ## Every day: show the trace of one put through etcd's API

@@ -5,12 +5,13 @@
 # ETCD=1 also shows etcd's API, on the ports 23791 to 23793 of loopback.
 # SQL=1 runs the state machine sql instead of the key-value store, with the gateway hrana on the three ports after PORT (8080).
 # Both gateways are open to all users of the host.
-# BINARIES is the directory of raftd and raftctl.
+# BINARIES is the directory of raftd and raftctl, and STORAGE the storage module (lmdb).
 #
 # It also runs on macOS, which has bash 3.2 and the tools of BSD.
 set -euo pipefail
 
 binaries=${BINARIES:-.build/release}
+storage=${STORAGE:-lmdb}
 writes=${WRITES:-200}
 directory=$(mktemp -d "${TMPDIR:-/tmp}/raft-demo.XXXXXX")
 # By the id of a node. Process 0 is the writer.
@@ -152,13 +153,13 @@ leader_among() {
     return 1
 }
 
-say "Start three nodes in $directory, with Unix sockets and LMDB"
+say "Start three nodes in $directory, with Unix sockets and the storage $storage"
 port=9464
 for id in 1 2 3; do
     cat >"$directory/$id.yaml" <<YAML
 cluster: demo
 node: { id: $id, data: $directory/$id }
-storage: { module: lmdb }
+storage: { module: $storage }
 transport: { module: unix, listen: ["unix:$directory/$id.sock"] }
 clients: { listen: ["unix:$directory/$id.client.sock"] }
 machine: { module: $module }

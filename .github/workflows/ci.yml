@@ -63,10 +63,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Build LMDB 0.9, because Homebrew has only 1.0
+      - name: Install LMDB 0.9, because Homebrew's current formula is 1.0
         run: |
-          make deps
-          echo "PKG_CONFIG_PATH=$PWD/.build/lmdb/lib/pkgconfig" >>"$GITHUB_ENV"
+          brew tap --force homebrew/core
+          brew tap-new --no-git local/lmdb
+          brew extract --version=0.9.33 lmdb local/lmdb
+          brew install pkgconf local/lmdb/lmdb@0.9.33
       - name: Build raftd and raftctl, and fail over a cluster of three
         run: make run
       - name: Build and test a package of raftd new

@@ -228,11 +228,13 @@ package struct PackageTemplate: Sendable {
         swift test
         ```
 
-        The version of LMDB must be 0.9. Homebrew has 1.0, so on macOS build it from a checkout of swift-raft:
+        The version of LMDB must be 0.9. Homebrew's current formula is 1.0, so on macOS install an earlier one:
 
         ```sh
-        /path/to/swift-raft/scripts/build-lmdb.sh ~/.local/lmdb
-        export PKG_CONFIG_PATH=~/.local/lmdb/lib/pkgconfig
+        brew tap --force homebrew/core
+        brew tap-new --no-git local/lmdb
+        brew extract --version=0.9.33 lmdb local/lmdb
+        brew install pkgconf local/lmdb/lmdb@0.9.33
         swift test
         ```
 

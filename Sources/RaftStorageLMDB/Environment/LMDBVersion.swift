@@ -30,7 +30,7 @@ struct LMDBVersion: CustomStringConvertible {
         throw StorageError(
             .misuse,
             "this program has loaded LMDB \(self), but the storage lmdb needs a release of LMDB 0.9, whose files have "
-                + "another format: build the program with 0.9 (scripts/build-lmdb.sh in swift-raft installs it), or "
-                + "choose the storage sqlite for a new node")
+                + "another format: install 0.9 (see \"On a Mac\" in the guide Embedding) and build the program "
+                + "again, or choose the storage sqlite for a new node")
     }
 }

@@ -19,7 +19,7 @@ struct LMDBVersionTests {
         let version = LMDBVersion(major: major, minor: minor, patch: patch)
         let error = try #require(throws: StorageError.self) { try version.check() }
         #expect(error.code == .misuse)
-        for words in ["loaded LMDB \(major).\(minor).\(patch)", "LMDB 0.9,", "build-lmdb.sh", "storage sqlite"] {
+        for words in ["loaded LMDB \(major).\(minor).\(patch)", "LMDB 0.9,", "install 0.9", "storage sqlite"] {
             #expect(error.message.contains(words))
         }
     }
