@@ -5,6 +5,12 @@ import NIOWebSocket
 import RaftCore
 import RaftTransportUnix
 
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
 /// The HTTP server of the transport's own port. It reads one request from each connection, and then either closes the
 /// socket, or moves it to the event loop of a node. Used on the router's event loop.
 final class UpgradeServer {
@@ -32,14 +38,25 @@ final class UpgradeServer {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.backlog, value: 4096)
             .serverChannelInitializer { channel in
-                // Pauses while the process has no free descriptor.
-                eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler()) }
+                eventLoop.makeCompletedFuture {
+                    try closeOnExec(channel)
+                    // Pauses while the process has no free descriptor.
+                    try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
+                }
             }
             .childChannelInitializer { channel in eventLoop.makeCompletedFuture { try server.value.accept(channel) } }
             .bind(to: port)
     }
 
+    /// Keeps child processes from inheriting a socket. They would hold the port after the node has stopped.
+    private static func closeOnExec(_ channel: any Channel) throws {
+        _ = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
+            fcntl($0, F_SETFD, FD_CLOEXEC)
+        }
+    }
+
     private func accept(_ channel: any Channel) throws {
+        try Self.closeOnExec(channel)
         if pending.count >= Self.maximumPending {
             close(pending.removeFirst(), because: "it has sent no request, and newer connections need its slot")
         }
