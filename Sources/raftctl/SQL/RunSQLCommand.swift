@@ -54,6 +54,9 @@ struct RunSQLCommand: AsyncParsableCommand {
         guard tasks.count(where: { $0 }) == 1 else {
             throw ValidationError("give either statements, --file or --export")
         }
+        if file == nil, let word = words.first, !word.contains(where: \.isWhitespace), word.hasSuffix(".sql") {
+            throw ValidationError("\(word) is the name of a file, and not a statement: write --file \(word)")
+        }
     }
 }
 
@@ -69,11 +72,18 @@ extension RunSQLCommand {
         if let export { return try await write(to: export) }
         let statements = [try statement()]
         let client = try global.client(isOperator: false, machine: SQLiteMachine.name, expectsSlowCalls: true)
-        if let results = try await query(statements, with: client) {
-            try show(results, index: nil)
-        } else {
-            let (results, index) = try await apply(SQLBatch(statements), with: client)
-            try show(results, index: index, summary: Self.summary(of: results))
+        do {
+            if let results = try await query(statements, with: client) {
+                try show(results, index: nil)
+            } else {
+                let (results, index) = try await apply(SQLBatch(statements), with: client)
+                try show(results, index: index, summary: Self.summary(of: results))
+            }
+        } catch var failure as Failure {
+            if readsScript, let line = (failure.refusal as? SQLError)?.line(in: statements[0].sql) {
+                failure.message = "line \(line) of \(file ?? "standard input"): \(failure.message)"
+            }
+            throw failure
         }
         await client.close()
     }
@@ -91,8 +101,10 @@ extension RunSQLCommand {
         return statement
     }
 
+    private var readsScript: Bool { file != nil || words[0] == "-" }
+
     private func text() throws(Failure) -> String {
-        guard file != nil || words[0] == "-" else { return words[0] }
+        guard readsScript else { return words[0] }
         let script = try SQLScript(reading: file)
         if let notice = script.notice {
             StandardOutput.writeError("raftctl: \(notice)\n")
@@ -141,7 +153,11 @@ extension RunSQLCommand {
     }
 
     private static func failure(_ error: RaftError, isChange: Bool) -> Failure {
-        if let refusal = error.refusal(as: SQLError.self) { return Failure(.refused, "\(refusal)") }
+        if let refusal = error.refusal(as: SQLError.self) {
+            var failure = Failure(.refused, "\(refusal)")
+            failure.refusal = refusal
+            return failure
+        }
         if error.code == .tooLarge, error.outcome == .rejected {
             return Failure(.refused, "\(error.message); to load a whole database, give its file to raftd restore")
         }

@@ -1,4 +1,6 @@
+import ArgumentParser
 import RaftFiles
+import TestHelpers
 import Testing
 
 @testable import raftctl
@@ -28,6 +30,21 @@ struct SQLScriptTests {
         let script = try script(text)
         #expect(Array(script.text.utf8) == Array(text.utf8))
         #expect(script.notice == nil)
+    }
+
+    @Test("A database in place of a script names the command that loads it")
+    func database() throws {
+        let directory = try TemporaryDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let path = try directory.write("SQLite format 3\0", to: "a.db")
+        let failure = #expect(throws: Failure.self) { try SQLScript(reading: path) }
+        #expect(failure?.message.hasSuffix("load it with raftd restore") == true)
+    }
+
+    @Test("The name of a script in place of a statement names the option for it")
+    func fileName() throws {
+        let error = try #require(throws: (any Error).self) { try RunSQLCommand.parse(["a.sql"]) }
+        #expect(RunSQLCommand.message(for: error).hasSuffix("write --file a.sql"))
     }
 
     @Test("A script whose lines end in CR is rejected, because its first comment would hide the rest")

@@ -145,6 +145,27 @@ struct StatementOutline {
     }
 }
 
+extension SQLError {
+    /// Returns the line in which the failed statement of a script begins, from 1; nil if the error names none.
+    /// - Parameter script: The only text of the command or the query.
+    public func line(in script: String) -> Int? {
+        guard let statement, statement > 0 else { return nil }
+        return script.withCString { start -> Int? in
+            var rest = start
+            for _ in 1..<statement where rest.pointee != 0 {
+                rest += StatementOutline(rest, isOneStatement: true).length
+            }
+            var tokens = Tokenizer(next: UnsafeRawPointer(rest).assumingMemoryBound(to: UInt8.self))
+            while let (token, bytes) = tokens.read() {
+                if token == .semicolon { continue }
+                let offset = UnsafeRawPointer(tokens.next) - UnsafeRawPointer(start) - bytes.count
+                return 1 + script.utf8.prefix(offset).count(where: { $0 == UInt8(ascii: "\n") })
+            }
+            return nil
+        }
+    }
+}
+
 private enum Token {
     case open, close, comma, dot, semicolon, name, other
     case from, `in`, `as`, select, clause, modifier, collate, create
