@@ -95,8 +95,9 @@ struct SettingsSource: Sendable {
                 }
                 guard !whole.unicodeScalars.contains("\u{FFFD}") else {
                     if origin == .default { return text }
-                    let advice =
-                        access(whole, F_OK) == 0 ? "; and move \(whole), which an earlier release made, there" : ""
+                    // 0.1.0 created the directory with this character in its name, and kept the data there.
+                    let stray = folder.resolve(".").flatMap { access($0, F_OK) == 0 ? $0 : nil }
+                    let advice = stray.map { "; and move the data in \($0) there" } ?? ""
                     throw SettingsError(
                         key: key.name, at: origin,
                         "“\(text)” is relative to a directory whose name is not valid UTF-8: rename that directory, or "

@@ -99,4 +99,18 @@ struct SpellingTests {
         #expect(error?.message.contains("whose name is not valid UTF-8") == true)
         #expect(try load("/d").dataDirectory == "/d")
     }
+
+    @Test("The error for such a folder names the data that 0.1.0 has put beside it")
+    func dataBesideLatin1Folder() async throws {
+        try await withTemporaryDirectory { top in
+            let folder = top + "/caf\u{FFFD}"
+            try makeData(in: folder + "/d")
+            let error = #expect(throws: SettingsError.self) {
+                try NodeSettings(
+                    yaml: Self.base, path: folder + "/1.yaml", settings: ["members=1=unix:1.sock"], registry: builtins()
+                )
+            }
+            #expect(error?.message.hasSuffix("move the data in \(folder) there") == true)
+        }
+    }
 }
