@@ -157,6 +157,10 @@ enum Route {
                 throw EtcdError(.unimplemented, text)
             }
         }
+        // etcd 3.5 without that API answers with the same status, 404.
+        if path == "/v2" || path.hasPrefix("/v2/") {
+            throw EtcdError(.notFound, "this server has no API v2: set the client to API v3, such as etcd3 in Patroni")
+        }
         switch path {
         case "/version": return .version
         case "/health":

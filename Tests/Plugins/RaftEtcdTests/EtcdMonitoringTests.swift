@@ -68,6 +68,15 @@ struct EtcdMonitoringTests {
         }
     }
 
+    @Test("A client of API v2 learns that it must use v3", arguments: ["/v2/machines", "/v2/keys/a?wait=true", "/v2"])
+    func oldAPI(path: String) throws {
+        try EmbeddedGateway.run { gateway, _ in
+            let reply = try gateway.connect(http2: false).send("GET \(path) HTTP/1.1\r\n\r\n")
+            #expect(reply.hasPrefix("HTTP/1.1 404 "))
+            #expect(reply.contains("no API v2: set the client to API v3"))
+        }
+    }
+
     @Test(
         "A health check passes with each method and form of target in HTTP/1",
         arguments: ["GET", "HEAD", "OPTIONS"], ["/health", "http://a:1/health", "http://a/readyz?verbose"])
