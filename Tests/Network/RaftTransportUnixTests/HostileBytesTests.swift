@@ -20,7 +20,7 @@ struct HostileBytesTests {
     static let attacks: [Attack] = [
         Attack(
             testDescription: "another protocol", bytes: Array("GET / HTTP/1.1\r\n\r\n".utf8),
-            reason: "a frame has 542393671 bytes, but at most 4096 are allowed"),
+            reason: "it sends HTTP to the port for members"),
         Attack(
             testDescription: "a length of 1 GiB", bytes: [0, 0, 0, 0x40],
             reason: "a frame has 1073741824 bytes, but at most 4096 are allowed"),
