@@ -81,7 +81,20 @@ package enum ValueText {
         let ends = [path.unicodeScalars.first, path.unicodeScalars.last].compactMap(\.self)
         if ends.contains(where: isQuote) { return "has quotes, which would be a part of the name: remove them" }
         if ends.contains(where: \.properties.isWhitespace) { return "has a space around its path: remove it" }
-        return path.contains(" # ") ? "has a comment, which would be a part of the name: remove it" : nil
+        return problem(aboutComment: path)
+    }
+
+    private static func problem(aboutComment text: Substring) -> String? {
+        withoutComment(text) == text ? nil : "has a comment, which would be a part of the name: remove it"
+    }
+
+    /// Returns the text before a `#` that follows whitespace. A number, as in `disk #2`, is no comment.
+    private static func withoutComment(_ text: Substring) -> Substring {
+        let start = text.indices.first { index in
+            let rest = text[index...].dropFirst()
+            return text[index].isWhitespace && rest.first == "#" && rest.dropFirst().first?.isNumber != true
+        }
+        return text[..<(start ?? text.endIndex)]
     }
 
     /// Returns the mistake in an address of any transport that a socket would take for a part of its name.
@@ -95,7 +108,7 @@ package enum ValueText {
         if hasAnother || address.contains(",") {
             return "has several addresses in one: make each an element of its own"
         }
-        return socketPath(in: address[...]).flatMap(problem(aboutPath:))
+        return socketPath(in: address[...]).flatMap(problem(aboutPath:)) ?? problem(aboutComment: address[...])
     }
 
     /// Returns the path in an address such as `unix:1.sock`; nil for other addresses.
@@ -104,10 +117,10 @@ package enum ValueText {
         return address.lowercased().hasPrefix("unix:") && !path.isEmpty && !path.hasPrefix("@") ? path : nil
     }
 
-    /// Returns a file's name without invisible characters, and without whitespace and quotes around it.
+    /// Returns a file's name without a comment, invisible characters, or whitespace and quotes around it.
     package static func withoutStrayCharacters(_ name: String) -> String {
         func isStray(_ scalar: Unicode.Scalar) -> Bool { scalar.properties.isWhitespace || isQuote(scalar) }
-        var scalars = name.unicodeScalars.filter { !isInvisible($0) }.drop(while: isStray)
+        var scalars = String(withoutComment(name[...])).unicodeScalars.filter { !isInvisible($0) }.drop(while: isStray)
         while let last = scalars.last, isStray(last) { scalars.removeLast() }
         return String(scalars)
     }

@@ -43,6 +43,7 @@ struct SpellingTests {
             ("node.data=/d\r/1", "invisible character U+000D"), ("node.zone=a\u{200B}", "invisible character U+200B"),
             ("node.data=/caf\u{FFFD}", "is not valid UTF-8"), ("clients.listen=unix: /c", "has a space"),
             ("members=1=unix:'/a'", "has quotes"), ("clients.listen=unix:/b;unix:/c", "several addresses"),
+            ("node.data=/d #data", "a comment"), ("clients.listen=unix:@c # local", "a comment"),
         ])
     func misread(setting: String, cause: String) throws {
         #expect(try problem(Self.base, settings: [setting]).contains(cause))
@@ -65,7 +66,10 @@ struct SpellingTests {
 
     @Test(
         "Data under a name with stray characters is not abandoned, even after the setting was corrected",
-        arguments: ["a/d\r", "a/d ", "a/d/\r", "a\r/d", "\"a/d\"", " ./a/d", " TOP/a/d", "“TOP/a/d”"])
+        arguments: [
+            "a/d\r", "a/d ", "a/d/\r", "a\r/d", "\"a/d\"", " ./a/d", " TOP/a/d", "“TOP/a/d”", "a/d # data", "a/d #data",
+            "\"a/d\"  # was /old",
+        ])
     func strayData(name: String) async throws {
         try await withTemporaryDirectory { top in
             func check() throws -> NodeSettings {
