@@ -105,7 +105,8 @@ package enum ValueText {
             let isMember = rest.first?.isNumber == true && rest.drop(while: \.isNumber).first == "="
             return isMember || rest.contains("unix:") || rest.contains("tcp:") || rest.contains("://")
         }
-        if hasAnother || address.contains(",") {
+        let hasMember = ["=unix:", "=tcp:", "=ws://", "=wss://"].contains { address.lowercased().contains($0) }
+        if hasAnother || hasMember || address.contains(where: { ",，".contains($0) }) {
             return "has several addresses in one: make each an element of its own"
         }
         return socketPath(in: address[...]).flatMap(problem(aboutPath:)) ?? problem(aboutComment: address[...])

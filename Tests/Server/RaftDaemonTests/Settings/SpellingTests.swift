@@ -54,6 +54,7 @@ struct SpellingTests {
         arguments: [
             #"["1=unix:1.sock,2=unix:2.sock"]"#, "[1=unix:1.sock 2=unix:2.sock]", "[1=unix:1.sock 2=2.sock]",
             "\n  - 1=unix:1.sock\n   - 2=unix:2.sock", "1=unix:@a;2=unix:@b", #"[1=unix:1.sock "2=unix:2.sock"]"#,
+            "1=unix:1.sock，2=2.sock", #"1=unix:1.sock\n2=unix:2.sock"#, "1=unix:1.sock:2=unix:2.sock",
         ])
     func members(list: String) throws {
         #expect(try problem("node: { id: 1, data: /d }\nmembers: \(list)\n").contains("has several addresses in one"))
