@@ -63,8 +63,13 @@ struct SettingsSource: Sendable {
     init(environment: [String: String], _ table: SettingsTable) throws(SettingsError) {
         // If several variables are wrong, sorting makes every run report the same one.
         for (variable, text) in environment.sorted(by: { $0.key < $1.key })
-        where variable.hasPrefix(table.variablePrefix) {
-            let origin = SettingOrigin.environment(variable)
+        where ValueText.withoutStrayCharacters(variable).hasPrefix(table.variablePrefix) {
+            let origin = SettingOrigin.environment(ValueText.withoutStrayCharacters(variable))
+            // 0.1.0 ignored such a variable, so to obey it could move the data.
+            guard variable.hasPrefix(table.variablePrefix) else {
+                throw SettingsError(
+                    at: origin, "its name has a byte order mark, a space or a quote before it: remove that character")
+            }
             guard let key = table.key(forEnvironmentVariable: variable) else {
                 if ServiceVariable.isOne(variable, value: text) {
                     ignoredVariables.append(variable)

@@ -49,6 +49,14 @@ struct SpellingTests {
         #expect(try problem(Self.base, settings: [setting]).contains(cause))
     }
 
+    @Test("A variable with a stray character before its name is not ignored", arguments: ["\u{FEFF}", " ", "\""])
+    func strayVariable(stray: String) throws {
+        let table = try load(Self.base).settings.table
+        let variable = table.environmentVariable(of: try #require(table["node.data"]))
+        let error = #expect(throws: SettingsError.self) { try load(Self.base, environment: [stray + variable: "/e"]) }
+        #expect(error?.message.contains("byte order mark") == true)
+    }
+
     @Test(
         "Several members are never read as one",
         arguments: [
