@@ -16,8 +16,9 @@ package struct ByteCountText: LosslessStringConvertible, Hashable, Sendable {
         guard let unit = Self.units.first(where: { [name, name + "b"].contains($0.name.lowercased()) }) else {
             return nil
         }
-        let (value, isExact) = quantity.times(UInt64(unit.bytes))
-        guard isExact || unit.bytes > 1, let bytes = Int(exactly: value) else { return nil }
+        // In a number of single bytes, a point can only separate thousands, as in 500.000.
+        guard unit.bytes > 1 || !quantity.hasPoint, let bytes = Int(exactly: quantity.times(UInt64(unit.bytes)).value)
+        else { return nil }
         self.bytes = bytes
     }
 

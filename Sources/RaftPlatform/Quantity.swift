@@ -7,6 +7,9 @@ struct Quantity {
     /// The power of ten by which `digits` is divided.
     private let scale: UInt128
 
+    /// Whether the number has a point.
+    var hasPoint: Bool { scale > 1 }
+
     /// Removes a quantity, and the whitespace after it, from the beginning of `text`. Returns nil if there is none.
     init?(consuming text: inout Substring) {
         let number = text.prefix { $0.isASCII && $0.isNumber || $0 == "." || $0 == "_" }

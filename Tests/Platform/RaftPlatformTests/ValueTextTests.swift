@@ -35,7 +35,9 @@ struct ValueTextTests {
         #expect(ByteCountText.isAmbiguous(text))
     }
 
-    @Test("Other text is no size", arguments: ["", "MiB", "-1", "1.5", "1,024", "1MiB1KiB", "8388608TiB", "1i"])
+    @Test(
+        "Other text is no size",
+        arguments: ["", "MiB", "-1", "1.5", "1,024", "500.000", "1.000 B", "1MiB1KiB", "8388608TiB", "1i"])
     func wrongSize(text: String) {
         #expect(ByteCountText(text) == nil)
         #expect(!ByteCountText.isAmbiguous(text))
