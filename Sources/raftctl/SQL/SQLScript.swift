@@ -33,7 +33,11 @@ struct SQLScript {
         let lines = file.text.utf8.split(separator: Self.lineFeed, omittingEmptySubsequences: false)
         let terminated = lines.dropLast()
         // SQLite ends a comment only at LF, so it would silently skip the rest of such a script.
-        if terminated.isEmpty, file.text.utf8.dropLast().contains(Self.carriageReturn) {
+        // An editor may have added one final LF. Without a comment, the CR of such a script may be that of a value.
+        let beforeLastCR = lines[0].dropLast().split(separator: Self.carriageReturn, omittingEmptySubsequences: false)
+            .dropLast()
+        let hidesText = lines.dropFirst().allSatisfy(\.isEmpty) && beforeLastCR.contains { $0.contains("--".utf8) }
+        if hidesText || terminated.isEmpty && !beforeLastCR.isEmpty {
             throw Failure(.usage, "the lines of \(file.name) end in CR alone: save it with LF or CRLF")
         }
         guard !terminated.isEmpty, terminated.allSatisfy({ $0.last == Self.carriageReturn }) else {

@@ -47,9 +47,11 @@ struct SQLScriptTests {
         #expect(RunSQLCommand.message(for: error).hasSuffix("write --file a.sql"))
     }
 
-    @Test("A script whose lines end in CR is rejected, because its first comment would hide the rest")
-    func carriageReturns() {
-        let failure = #expect(throws: Failure.self) { try script("-- notes\rDELETE FROM note;\r") }
+    @Test(
+        "A script whose lines end in CR is rejected, because its first comment would hide the rest",
+        arguments: ["\r", "\n", "\r\n"])
+    func carriageReturns(end: String) {
+        let failure = #expect(throws: Failure.self) { try script("-- notes\rDELETE FROM note;" + end) }
         #expect(failure?.message == "the lines of a.sql end in CR alone: save it with LF or CRLF")
     }
 }
