@@ -77,7 +77,7 @@ struct MetricsServerTests {
             ("POST /metrics HTTP/1.1\r\nContent-Length: 5\r\n\r\nhello", 405),
             ("DELETE /metrics HTTP/1.0\r\n\r\n", 405), ("OPTIONS /metrics HTTP/1.0\r\n\r\n", 405),
             ("hello\r\n\r\n", 400), ("GET /metrics HTTP/3.0\r\n\r\n", 505),
-            ("GET http://metrics HTTP/1.1\r\n\r\n", 404), ("GET /metrics HTTP/1.1\r\nno field\r\n\r\n", 400),
+            ("GET http://metrics/a HTTP/1.1\r\n\r\n", 404), ("GET /metrics HTTP/1.1\r\nno field\r\n\r\n", 400),
             (request(ofBytes: 8193), 431),
             ("GET /metrics HTTP/1.1\r\nA:" + String(repeating: " ", count: 100_000), 431),
         ])
