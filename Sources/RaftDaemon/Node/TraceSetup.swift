@@ -27,7 +27,7 @@ enum TraceSetup {
             sink: sink, level: configuration.traceLevel, fields: fields(configuration), recorder: recorder,
             spans: spans)
         // The level of a module can be set only if the module is known. So all modules are named here.
-        for module in ["core", "storage", "transport", "clients", "machine", "gateways"] {
+        for module in ConfiguredLevel.builtInModules {
             _ = tracer.scoped(to: module)
         }
         for each in configuration.traceModules { tracer.scoped(to: each.module).setLevel(each.level, of: each.module) }

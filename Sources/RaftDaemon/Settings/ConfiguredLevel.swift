@@ -3,6 +3,9 @@ package import RaftTracing
 
 /// The trace level of one module, written as `MODULE=LEVEL`.
 package struct ConfiguredLevel: Hashable, Sendable, CustomStringConvertible {
+    /// The modules of every node. A program may have others.
+    static let builtInModules = ["core", "storage", "transport", "clients", "machine", "gateways"]
+
     package var module: String
     package var level: TraceLevel
 
@@ -11,7 +14,8 @@ package struct ConfiguredLevel: Hashable, Sendable, CustomStringConvertible {
         guard let separator = text.firstIndex(of: "="), separator > text.startIndex,
             let level = TraceLevel(ValueText.trimmed(text[separator...].dropFirst()))
         else { return nil }
-        module = ValueText.trimmed(text[..<separator])
+        let name = ValueText.trimmed(text[..<separator])
+        module = ValueText.word(name, among: Self.builtInModules) ?? name
         self.level = level
     }
 

@@ -16,7 +16,7 @@ struct SpellingTests {
             ("node.data", " /e\r", "/e"), ("cluster", "demo\n", "demo"), ("bootstrap", "Yes", "true"),
             ("bootstrap", "0", "false"), ("tracing.level", "INFO", "info"), ("tracing.level", "warn", "warning"),
             ("tracing.sink", "Stderr, ", "stderr"), ("storage.module", "LMDB", "lmdb"),
-            ("tracing.modules", "core = WARN", "core=warning"),
+            ("tracing.modules", "Core = WARN", "core=warning"),
             ("members", "1 = unix:///a, 2=unix:/b,\r", "1=unix:/a,2=unix:/b"),
             ("metrics.listen", "tcp://127.0.0.1:1/, UNIX:m.sock", "tcp:127.0.0.1:1,unix:m.sock"),
         ])
