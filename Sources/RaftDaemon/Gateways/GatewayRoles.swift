@@ -25,7 +25,9 @@ struct GatewayRoles: Equatable, Sendable {
         SettingKey(
             "roles",
             .mapping("names with none, read, write or operate, as { backup: operate } or a list of NAME=ROLE") {
-                entry($0) == nil ? "is not a name with a role" : nil
+                guard let name = entry($0)?.name else { return "is not a name with a role" }
+                let hasAnother = name.split { $0.isWhitespace || $0 == ";" }.dropLast().contains { entry(String($0)) != nil }
+                return hasAnother ? "has several names in one: separate them with commas" : nil
             }, default: [], summary: "The roles of clients, by the common name in their certificate"),
         SettingKey(
             "defaultRole", .choice(Grant.allCases.map(\.rawValue)),

@@ -45,6 +45,7 @@ struct GatewaySettingsTests {
             ("a: { listen: ['unix:/g'], advertise: ['tcp:0.0.0.0:80'] }", "gateways.a.advertise", "wildcard"),
             ("b: { listen: ['unix:/g'], size: 3 }", "gateways.b.size", "must be even"),
             ("a: { roles: { api: admin } }", "gateways.a.roles", "“api=admin” is not a name with a role"),
+            ("a: { roles: [ada=write bob=read] }", "gateways.a.roles", "“ada=write bob=read” has several names in one"),
             ("a: { roles: { api: [read] } }", "gateways.a.roles", "is not text"),
             ("a: { roles: [api=read, api=write] }", "gateways.a.roles", "api is given twice"),
             ("a: { tls: { certificate: /c, key: /k } }", "gateways.a.tls.certificate", "tls.authorities is not"),
