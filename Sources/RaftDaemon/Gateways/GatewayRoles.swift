@@ -26,7 +26,9 @@ struct GatewayRoles: Equatable, Sendable {
             "roles",
             .mapping("names with none, read, write or operate, as { backup: operate } or a list of NAME=ROLE") {
                 guard let name = entry($0)?.name else { return "is not a name with a role" }
-                let hasAnother = name.split { $0.isWhitespace || $0 == ";" }.dropLast().contains { entry(String($0)) != nil }
+                let hasAnother = name.split { $0.isWhitespace || $0 == ";" }.dropLast().contains {
+                    entry(String($0)) != nil
+                }
                 return hasAnother ? "has several names in one: separate them with commas" : nil
             }, default: [], summary: "The roles of clients, by the common name in their certificate"),
         SettingKey(
