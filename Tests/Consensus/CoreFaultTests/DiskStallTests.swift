@@ -107,6 +107,25 @@ struct DiskStallTests {
         #expect(leader.engine.role == .follower)
     }
 
+    @Test(
+        "A leader stays if the voters that have stored more are no longer a quorum after a membership change (D5)",
+        arguments: [false, true])
+    func outpacedByFormerQuorum(isChanged: Bool) throws {
+        var leader = try TestEngine.leader(1, TestEngine.five, with: [2, 3])
+        leader.settle([4, 5])
+        leader.propose([[1]])
+        for peer in [2, 3, 4] as [UInt64] {
+            leader.acknowledge(peer)
+        }
+        leader.lead(milliseconds: 1000)
+        if isChanged {
+            leader.change(.remove(4))
+            try #require(leader.engine.membership.voters == [1, 2, 3, 5])
+        }
+        leader.lead(milliseconds: 3000)
+        #expect(leader.engine.role == (isChanged ? .leader : .follower))
+    }
+
     @Test("A node does not campaign while its disk hangs, and campaigns after the write has finished (D5)")
     func waits() throws {
         var leader = try Self.hungLeader()

@@ -68,7 +68,8 @@ extension RaftEngine {
     /// equally slow disks is always the last. A very long stall needs no such evidence: it may itself keep entries
     /// from the others, or they may be able to reach a voter that this leader cannot.
     private var mustStepDownForDisk: Bool {
-        let isOutpaced = times.diskLag.waited(at: now) > options.diskStall
+        // The quorum that was ahead may be none any more, after a membership change or a loss of data.
+        let isOutpaced = times.diskLag.waited(at: now) > options.diskStall && indexStoredByOthers > log.flushed
         return canOthersElect && (isOutpaced || stallTime > 5 * options.diskStall)
     }
 
