@@ -58,10 +58,11 @@ struct Comparison {
             if audit.isUndecided, ids.allSatisfy({ tally.hashes[$0] != nil || audit.isQuarantined($0) }) {
                 audit.isUndecided = false
                 // The states may agree only because a snapshot has replaced the right one, or because its member has
-                // been removed. So a warning stays.
+                // been removed. So a warning stays, and on every member: the state in doubt is the one that all have
+                // now, and the member that has lost its own may leave.
                 let hasRemoval = audit.verdicts.contains { $0.phase == .released && !ids.contains($0.node) }
-                let doubted = members.filter { hasRemoval || $0.copiedAt > audit.decidedAt }
-                for member in doubted where audit[member.status.node] == nil {
+                let hasCopy = members.contains { $0.copiedAt > audit.decidedAt && !audit.isQuarantined($0.node) }
+                for member in members where (hasRemoval || hasCopy) && audit[member.status.node] == nil {
                     var verdict = StateAudit.Verdict(on: member.status.node, foundAt: audit.decidedAt)
                     verdict.phase = .released
                     audit.record(verdict)

@@ -117,13 +117,27 @@ struct AuditPolicyTests {
         #expect(!cluster.audit.isQuarantined(3))
     }
 
-    @Test("A warning stays if a snapshot has ended a divergence that had no majority (H4)")
+    @Test("A warning stays on every member if a snapshot has ended a divergence that had no majority (H4, H10)")
     func overwritten() throws {
         var cluster = try AuditedCluster("vv")
         cluster.compare("ab")
         cluster.install(on: 2)
         cluster.compare("aa")
-        #expect(cluster.audit[2]?.phase == .released)
+        #expect(cluster.audit.verdicts.map(\.node) == [1, 2])
+        #expect(cluster.audit.verdicts.map(\.phase) == [.released, .released])
+    }
+
+    @Test("The removal of the member whose disputed state was replaced does not make the cluster healthy (H2, H10)")
+    func overwrittenAndRemoved() throws {
+        var cluster = try AuditedCluster("vv")
+        cluster.compare("ab")
+        cluster.install(on: 2)
+        cluster.compare("aa")
+        var remaining = try AuditedCluster("v").membership
+        let standings = [Standing(of: 1, stores: true, serves: true)]
+        try #require(remaining.assess(standings, leader: 1, acceptsWrites: true).isHealthy)
+        remaining.audit = cluster.audit
+        #expect(!remaining.assess(standings, leader: 1, acceptsWrites: true).isHealthy)
     }
 
     @Test("A warning stays if the removal of a member has ended a divergence that had no majority (H4)")
