@@ -498,6 +498,54 @@ struct SuccessionTests {
         withKnownIssue("only a voter with the whole log is a successor") { #expect(transfers()) }
     }
 
+    /// Returns the view of a leader with a slow disk. Its followers are fast, but more than a deadline behind its log.
+    private func viewWithQuorumBehind() throws -> LeaderView {
+        var leader = try leader(priority: 10)
+        leader.updateCondition(Self.slowDisk)
+        leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
+        var view = try #require(leader.engine.leaderView(at: leader.now))
+        view.successors = []
+        view.standings = [
+            Standing(of: 1, stores: true, reaches: [2, 3]), Standing(of: 2, reaches: [1, 3]),
+            Standing(of: 3, reaches: [1, 2]),
+        ]
+        return view
+    }
+
+    /// Returns whether a leader steps down once its view has lasted for a minute, but not at once.
+    private func stepsDown(seeing view: LeaderView) -> Bool {
+        var policy = SuccessionPolicy(EngineOptions(RaftOptions()))
+        #expect(policy.decide(view) == nil)
+        var later = view
+        later.time += .seconds(60)
+        return policy.decide(later).map { $0.target == nil } ?? false
+    }
+
+    @Test("A leader steps down if its slow disk keeps every quorum behind its log (T1)", arguments: [true, false])
+    func slowDiskHoldsBackQuorum(hearsThird: Bool) throws {
+        var view = try viewWithQuorumBehind()
+        view.peers[1].responds = hearsThird
+        #expect(stepsDown(seeing: view))
+    }
+
+    @Test("A leader with a slow disk stays while a quorum keeps up, or no other quorum would do better (T1)")
+    func slowDiskWithoutBetterQuorum() throws {
+        func stays(_ change: (inout LeaderView) -> Void) throws -> Bool {
+            var view = try viewWithQuorumBehind()
+            change(&view)
+            return !stepsDown(seeing: view)
+        }
+        #expect(try stays { $0.standings[1].stores = true })
+        #expect(try stays { $0.fitness.hasSlowDisk = false })
+        #expect(try stays { $0.peers[1].fitness.writeMicroseconds = 200_000 })
+        #expect(try stays { $0.peers[1].faults = .stalledDisk })
+        let isThirdDown = { (view: inout LeaderView) in
+            view.peers[1].responds = false
+            view.standings[1].reaches = [1]
+        }
+        #expect(try stays(isThirdDown))
+    }
+
     @Test("The transfer of a leader that shuts down is not a choice of its successor (T3)")
     func stopping() throws {
         var leader = try leader(priority: 10)

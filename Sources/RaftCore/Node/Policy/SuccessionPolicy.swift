@@ -173,15 +173,38 @@ struct SuccessionPolicy {
             guard own < .all, peer.responds, let reached = reach(of: peer, in: view) else { return false }
             return reached.contains(where: silent.contains) && capacity(in: view, isReached: reached.contains) > own
         }
-        blockedSince = links.isEmpty ? nil : blockedSince ?? view.time
+        let isHeldBack = holdsBackQuorum(view)
+        blockedSince = links.isEmpty && !isHeldBack ? nil : blockedSince ?? view.time
         // A peer still names a voter that has died for one deadline (H1).
         guard let blockedSince, view.time - blockedSince >= successionDelay + .nanoseconds(options.healthDeadline),
             view.time >= backoff.end
         else { return nil }
         backoff.start(at: view.time, unit: timeout)
+        guard !isHeldBack else {
+            return Transfer(target: nil, reason: "its disk is too slow for a quorum to catch up with its log")
+        }
         let successor = view.successors.first { peer in links.contains { $0.member == peer.member } }
         let reason = "too few of the voters that this node reaches can store, and another node reaches enough"
         return Transfer(target: successor?.member.id, reason: reason)
+    }
+
+    /// Returns whether no quorum keeps up with this leader's log because of its slow disk, and one could do without it.
+    ///
+    /// Followers that have fallen behind get their entries from that disk, perhaps more slowly than new ones arrive.
+    /// None of them then gets the whole log, which a transfer needs (T1), so the leader must step down. The disk of a
+    /// voter that only a peer reaches is unknown, and counts as fast.
+    private func holdsBackQuorum(_ view: LeaderView) -> Bool {
+        func isQuorum(_ includes: (NodeID) -> Bool) -> Bool {
+            view.membership.quorum.isSatisfied { includes(view.membership.members[$0].member.id) }
+        }
+        let faster = peersWithFasterDisks(view).filter(\.eligibility.canStore)
+        let behind = view.standings.filter { !$0.stores }.map(\.node)
+        guard !faster.isEmpty, !isQuorum({ !behind.contains($0) }) else { return false }
+        let able = faster.map(\.member.id) + view.silentVoters
+        return faster.contains { peer in
+            guard peer.mayLead, let reached = reach(of: peer, in: view) else { return false }
+            return isQuorum { reached.contains($0) && able.contains($0) }
+        }
     }
 
     /// Returns whether the voters that a peer is known to reach can store less than those of this leader. A voter that
@@ -280,11 +303,16 @@ struct SuccessionPolicy {
     /// Returns whether the leader's disk is slow, and a quorum without it is much faster. A leader answers its callers
     /// only when their entries are on its own disk (rule C6).
     private func isDiskTheBottleneck(_ view: LeaderView) -> Bool {
-        guard view.fitness.hasSlowDisk, view.fitness.writeTime > options.slowWrite else { return false }
-        let faster = view.peers.filter { $0.responds && $0.eligibility.hasSpace && hasMuchFasterDisk($0, in: view) }
+        let faster = peersWithFasterDisks(view)
         return view.membership.quorum.isSatisfied { slot in
             faster.contains { $0.member == view.membership.members[slot].member }
         }
+    }
+
+    /// Returns the peers that respond, have space, and write much faster; none unless the leader's disk is slow.
+    private func peersWithFasterDisks(_ view: LeaderView) -> [LeaderView.Peer] {
+        guard view.fitness.hasSlowDisk, view.fitness.writeTime > options.slowWrite else { return [] }
+        return view.peers.filter { $0.responds && $0.eligibility.hasSpace && hasMuchFasterDisk($0, in: view) }
     }
 
     private func hasMuchFasterDisk(_ peer: LeaderView.Peer, in view: LeaderView) -> Bool {
