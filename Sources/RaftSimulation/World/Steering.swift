@@ -7,7 +7,7 @@ package enum Steering: String, CaseIterable, Sendable {
     case lastIntactQuorum, learnerAboutToVote, changeBesideLostData, lastFounder
     case unsafeRestore
     // Help in phases 2 and 3.
-    case wholeCore, libraryCorrected, diskEnlarged, crashingProgram
+    case wholeCore, libraryCorrected, spareUpgraded, diskEnlarged, crashingProgram
     // Checks that are switched off.
     case settledDivergence, divergedSnapshots, excusedProbation, heldBurst, lateRead, overloadedQueue
 }

@@ -54,6 +54,28 @@ struct PhaseTests {
         }
     }
 
+    @Test("The operator upgrades a spare that an upgrade has missed, and the autopilot then adds it (C10, M13)", .slow)
+    func outdatedSpare() throws {
+        var options = ClusterOptions()
+        options.spares = 1
+        options.upgradeTime = second / 2
+        options.raft.healthLimit = .seconds(3)
+        options.enableAutopilot(voters: 3...3, deadAfter: .seconds(300))
+        let cluster = try SimulatedCluster(options, seed: 1) { RegisterMachine() }
+        let core = cluster.core
+        var membership: Membership { core.properties.committedConfiguration.membership }
+        let spare = core.nodes[3]
+        for node in core.nodes[..<3] { core.cutBothWays(node.index, spare.index) }
+        try cluster.run(for: second)
+        for node in core.nodes[..<3] { core.crash(node, restartAfter: second / 10) }
+        try cluster.run(for: 10 * second)
+        try #require(membership.machineVersion == 2)
+        try #require(spare.process?.knownVersion == 1)
+        core.write = { [unowned cluster, command] in cluster.write(command, at: $0, completion: $1) }
+        #expect(try Phases(of: cluster).runRecovery())
+        #expect(membership.slot(of: spare.id) != nil)
+    }
+
     @Test("A follower with a hung disk stops serving when commits resume, before the deadline (H1)")
     func hungFollower() throws {
         let cluster = try start()
