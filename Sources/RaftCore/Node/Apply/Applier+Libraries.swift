@@ -102,7 +102,7 @@ extension Applier {
             {
                 throw FailedCommand(reason: reason, proposal: nil, cause: .library)
             }
-            try applyExtended(position, of: batch, &waiters)
+            try batch.withUnsafeBytes { _ in try applyExtended(position, of: batch, &waiters) }
         }
     }
 
