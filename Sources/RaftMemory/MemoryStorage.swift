@@ -23,7 +23,9 @@ public final class MemoryStorage: LogStorage {
         /// Appends a batch of the common kind: entries that follow the last one, with or without a hard state.
         /// - Returns: Whether the batch was of that kind. If not, nothing is changed.
         mutating func append(_ batch: StorageBatch) -> Bool {
-            guard batch.truncateAfter == nil, batch.repairs.isEmpty, batch.snapshot == nil, batch.purgeThrough == nil,
+            // `== nil` would copy the snapshot's record four times.
+            guard case nil = batch.snapshot else { return false }
+            guard batch.truncateAfter == nil, batch.repairs.isEmpty, batch.purgeThrough == nil,
                 !batch.entries.isEmpty, batch.entries.firstIndex == lastIndex.next
             else { return false }
             batches.append(batch.entries)

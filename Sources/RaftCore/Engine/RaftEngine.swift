@@ -344,7 +344,9 @@ package struct RaftEngine: Hashable, Sendable {
         if logSpace.retried == id {
             retrySucceeded()
         }
-        installationBecameDurable(id)
+        if snapshots.hasIncoming {
+            installationBecameDurable(id)
+        }
         completeSnapshotCalls(of: id)
         if wasHardStatePending, !log.isHardStatePending {
             hardStateBecameDurable()
