@@ -14,7 +14,8 @@
 public struct PendingOutput<Output: Sendable>: Sendable {
     @usableFromInline
     enum Source: Sendable {
-        case node(SubmittedProposal<Output>, Mailbox)
+        /// It holds the window and not the mailbox, whose reference count the driver changes on another core.
+        case node(SubmittedProposal<Output>, SubmissionWindow)
         case other(@Sendable () async throws(RaftError) -> Output)
     }
 
@@ -25,7 +26,7 @@ public struct PendingOutput<Output: Sendable>: Sendable {
     public init(_ value: @escaping @Sendable () async throws(RaftError) -> Output) { source = .other(value) }
 
     @inlinable
-    init(of proposal: SubmittedProposal<Output>, in mailbox: Mailbox) { source = .node(proposal, mailbox) }
+    init(of proposal: SubmittedProposal<Output>, in window: SubmissionWindow) { source = .node(proposal, window) }
 
     /// The output of the command, once it is applied. Any number of tasks may wait for it.
     ///
@@ -36,9 +37,9 @@ public struct PendingOutput<Output: Sendable>: Sendable {
         get async throws(RaftError) {
             switch source {
             case .other(let value): return try await value()
-            case .node(let proposal, let mailbox):
+            case .node(let proposal, let window):
                 if !proposal.isCompleted {
-                    try await proposal.wait(flushing: mailbox)
+                    try await proposal.wait(flushing: window)
                 }
                 try proposal.checkSuccess()
                 return withExtendedLifetime(proposal) { proposal.output.pointee }

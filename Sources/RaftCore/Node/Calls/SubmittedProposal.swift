@@ -67,8 +67,8 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
 
     /// Waits for the completion, or throws `cancelled`. A gathering ends, since the task submits nothing more.
     @usableFromInline
-    func wait(flushing mailbox: Mailbox) async throws(RaftError) {
-        mailbox.endGathering()
+    func wait(flushing window: SubmissionWindow) async throws(RaftError) {
+        window.mailbox.endGathering()
         do { _ = try await end?.waitUnlessCancelled() } catch { throw .cancelledAfterSending }
     }
 
