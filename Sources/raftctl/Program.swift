@@ -12,7 +12,11 @@ enum Program {
         // If the reader of the output has closed it, `write` returns an error instead of ending the process.
         signal(SIGPIPE, SIG_IGN)
         ProcessSetup.run()
+        #if os(Linux)
+        OpenDescriptors.closeOnExec(openedBy: RaftClient.startSingleEventLoop)
+        #else
         RaftClient.startSingleEventLoop()
+        #endif
         do {
             try await run()
             CommandTrace.end()

@@ -24,6 +24,11 @@ package final class ChildProcess: Sendable {
         return path
     }
 
+    /// A function of glibc 2.34 that Swift does not import, because it needs `_GNU_SOURCE`.
+    private static let addCloseFrom = unsafeBitCast(
+        dlsym(nil, "posix_spawn_file_actions_addclosefrom_np"),
+        to: (@convention(c) (UnsafeMutablePointer<posix_spawn_file_actions_t>, CInt) -> CInt).self)
+
     /// Starts a program.
     /// - Parameters:
     ///   - command: The program, as a path or a name in `PATH`, and its arguments.
@@ -41,6 +46,8 @@ package final class ChildProcess: Sendable {
         posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, input, O_RDONLY, 0)
         posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, output, O_WRONLY | O_CREAT | O_APPEND, 0o600)
         posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, errors, O_WRONLY | O_CREAT | O_APPEND, 0o600)
+        // SwiftNIO opens its descriptors without close-on-exec.
+        _ = Self.addCloseFrom(&actions, STDERR_FILENO + 1)
         // The threads of Swift concurrency block signals, and the child must not inherit this.
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)

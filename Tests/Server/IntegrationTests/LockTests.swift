@@ -141,5 +141,15 @@ extension RealProcesses {
             #expect(missing.code == 127 && missing.complains(of: "/nonexistent cannot be started"), "\(missing.error)")
             #expect(try await cluster.raftctl(["lease", "list"]).output == "")
         }
+
+        @Test("A command inherits the descriptors that the shell has passed on, and none of raftctl")
+        func descriptors() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            // With a second command, the shell does not replace itself by ls, which opens a descriptor of its own.
+            let ran = try await Ran.program(
+                "raftctl", ["lock", "job"] + cluster.endpoints([1]) + ["--", "sh", "-c", "ls /proc/$$/fd; true"],
+                through: ["sh", "-c", #"exec "$@" 7</dev/null"#, "sh"])
+            #expect(ran.output == "0\n1\n2\n7\n", "\(ran.error)")
+        }
     }
 }
