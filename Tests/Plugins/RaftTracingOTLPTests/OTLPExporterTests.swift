@@ -59,6 +59,16 @@ struct OTLPExporterTests {
         #expect(resource?.messages(1).first?.string(1) == "service.instance.id")
     }
 
+    @Test("A child process would not inherit the connection")
+    func closeOnExec() async throws {
+        let collector = try await ScriptedCollector()
+        let exporter = try makeExporter(for: collector)
+        try exporter.export("a", "b")
+        #expect(await eventually { collector.batches == [["a", "b"]] })
+        #expect(OpenSocket.all.filter { $0.peerPort == collector.port }.map(\.closesOnExec) == [true])
+        withExtendedLifetime(exporter) {}
+    }
+
     @Test("A batch that does not fill is sent after its delay")
     func delay() async throws {
         let collector = try await ScriptedCollector()

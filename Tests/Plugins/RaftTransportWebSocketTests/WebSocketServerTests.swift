@@ -25,6 +25,25 @@ struct WebSocketServerTests {
         withExtendedLifetime(directory) {}
     }
 
+    @Test("A child process would inherit neither the port nor an end of a connection", .slow)
+    func closeOnExec() async throws {
+        let hosts = [try await TestHost(), try await TestHost()]
+        let nodes = [try await hosts[0].start(1), try await hosts[1].start(2)]
+        try await nodes[0].bootstrap([1: hosts[0].address(), 2: hosts[1].address()])
+        for node in nodes { try await node.wait(for: .leader) }
+        let port = hosts[1].port
+        // A socket is marked just after it has opened, so a new connection may be seen too early.
+        let areMarked = await eventually {
+            let sockets = OpenSocket.all
+            let listening = sockets.filter { $0.localPort == port && $0.peerPort == nil }
+            let accepted = sockets.filter { $0.localPort == port && $0.peerPort != nil }
+            let dialed = sockets.filter { $0.peerPort == port }
+            return [listening, accepted, dialed].allSatisfy { !$0.isEmpty && $0.allSatisfy(\.closesOnExec) }
+        }
+        #expect(areMarked)
+        for node in nodes { await node.shutdown() }
+    }
+
     @Test("Both secrets of the file are accepted, with the response of RFC 6455", arguments: [oldSecret, newSecret])
     func upgrade(secret: String) async throws {
         let host = try await TestHost(secrets: [oldSecret, newSecret])
