@@ -58,7 +58,7 @@ struct Tokens {
     ///
     /// The message never quotes the line, which may have a token in place of its hash.
     private mutating func addLine(_ words: [Substring]) -> String? {
-        guard let role = ClientRole.allCases.first(where: { "\($0)" == words[0] }) else {
+        guard let role = ClientRole.allCases.first(where: { "\($0)" == words[0].lowercased() }) else {
             return "the line must begin with read, write or operate"
         }
         guard words.count > 1, case .blob(let hash)? = SQLValue(hex: words[1]), hash.count == SHA256.byteCount else {

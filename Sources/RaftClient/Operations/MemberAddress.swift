@@ -5,7 +5,7 @@ import RaftPlatform
 package enum MemberAddress {
     /// Returns the address as a cluster's configuration records it.
     ///
-    /// The addresses of a plugin's transport begin with a scheme of their own, such as `wss:`, and stay as they are.
+    /// The addresses of a plugin's transport begin with a scheme of their own, such as `wss:`, and are not parsed.
     /// - Throws: `TransportError` if no transport could connect there.
     package static func parse(_ text: String) throws(TransportError) -> String {
         let text = ValueText.trimmed(text)
@@ -17,7 +17,7 @@ package enum MemberAddress {
             throw TransportError(
                 "\(text) is a wildcard address, and no program can connect to it: use the host's own address or name")
         }
-        return builtIn?.description ?? text
+        return RaftAddress.usualSpelling(of: text)
     }
 
     /// Throws if the address has a user or a query, where a URL carries credentials. The error does not quote it.
@@ -45,6 +45,15 @@ package enum MemberAddress {
 }
 
 extension RaftAddress {
+    /// Returns the usual spelling of an address that a person has typed, because members compare addresses as text.
+    ///
+    /// The addresses of transports other than sockets and WebSocket stay as they are.
+    package static func usualSpelling(of text: String) -> String {
+        if let socket = try? RaftAddress(text) { return socket.description }
+        guard let scheme = ["ws://", "wss://"].first(where: { text.lowercased().hasPrefix($0) }) else { return text }
+        return scheme + text.dropFirst(scheme.count)
+    }
+
     /// Checks an address of any transport that a person has typed. One that a cluster has recorded is used as it is.
     package static func checkTyped(_ text: String) throws(TransportError) {
         try checkCharacters(of: text)

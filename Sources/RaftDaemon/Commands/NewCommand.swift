@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftPlatform
 
 /// `new`
 struct NewCommand: DaemonCommand {
@@ -10,14 +11,16 @@ struct NewCommand: DaemonCommand {
     @Argument(help: "The kind of module.")
     var kind: PackageTemplate.Kind
 
-    @Argument(help: "The name of the package and its folder: lower-case letters, digits and hyphens.")
+    @Argument(
+        help: "The name of the package and its folder: lower-case letters, digits and hyphens.",
+        transform: { ValueText.trimmed($0) })
     var name: String
 
     @Option(
         help: ArgumentHelp(
             "The folder or the URL of swift-raft, on which the package depends.",
             discussion: "Default: the checkout whose build folder holds this program, or \(PackageTemplate.address).",
-            valueName: "path-or-url"))
+            valueName: "path-or-url"), transform: { ValueText.trimmed($0) })
     var package: String?
 
     func run(in registry: ModuleRegistry) throws {
@@ -32,4 +35,6 @@ struct NewCommand: DaemonCommand {
     }
 }
 
-extension PackageTemplate.Kind: ExpressibleByArgument {}
+extension PackageTemplate.Kind: ExpressibleByArgument {
+    package init?(argument: String) { self.init(rawValue: ValueText.word(argument, among: Self.allValueStrings) ?? "") }
+}

@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftPlatform
 import RaftTracing
 
 /// `spans`
@@ -9,10 +10,13 @@ struct SpansCommand: DaemonCommand {
         discussion: "Reads the files that tracing.spansFile and raftctl --spans write. Shows each trace as one tree, "
             + "also if several processes recorded it. Shows up to 256MiB of spans.")
 
-    @Argument(help: ArgumentHelp("A file with spans, in OTLP JSON format.", valueName: "file"))
+    @Argument(
+        help: ArgumentHelp("A file with spans, in OTLP JSON format.", valueName: "file"), transform: ValueText.path)
     var files: [String] = []
 
-    @Option(help: ArgumentHelp("Only this trace: 32 hexadecimal digits.", valueName: "id"))
+    @Option(
+        help: ArgumentHelp("Only this trace: 32 hexadecimal digits.", valueName: "id"),
+        transform: { ValueText.trimmed($0).lowercased() })
     var trace: String?
 
     func validate() throws {

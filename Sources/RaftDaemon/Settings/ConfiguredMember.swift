@@ -1,4 +1,5 @@
 import RaftClient
+import RaftCore
 package import RaftMembership
 import RaftPlatform
 
@@ -11,7 +12,7 @@ package struct ConfiguredMember: Hashable, Sendable, CustomStringConvertible {
     package init?(_ text: String) {
         guard let equals = text.firstIndex(of: "="), let id = NodeID(typed: text[..<equals]) else { return nil }
         self.id = id
-        address = SettingType.canonical(address: ValueText.trimmed(text[equals...].dropFirst()))
+        address = RaftAddress.usualSpelling(of: ValueText.trimmed(text[equals...].dropFirst()))
         if address.isEmpty { return nil }
     }
 

@@ -181,7 +181,7 @@ public struct SettingType: Sendable {
     /// A list of addresses, such as `unix:/run/raftd/1.sock` and `tcp:127.0.0.1:7101`.
     public static let addresses = SettingType(
         .list, accepted: "a list of addresses: unix:/path, unix:@name, tcp:host:port",
-        path: { ValueText.socketPath(in: $0[...]) }, canonical: { canonical(address: $0) }
+        path: { ValueText.socketPath(in: $0[...]) }, canonical: { RaftAddress.usualSpelling(of: $0) }
     ) { $0.isEmpty ? "is empty" : ValueText.problem(aboutAddress: $0) }
 
     /// A list of members with their addresses.
@@ -210,9 +210,6 @@ public struct SettingType: Sendable {
         type.isMapping = true
         return type
     }
-
-    /// Returns the usual spelling of a socket's address. Any other text is left to the transport.
-    static func canonical(address: String) -> String { (try? RaftAddress(address))?.description ?? address }
 
     /// Returns the mistake in a path that was written for a shell. Without this check, the node would create a
     /// directory with the name `~` or `$HOME`.

@@ -2,6 +2,7 @@ import NIOCore
 import RaftClient
 import RaftCore
 import RaftNetwork
+import RaftPlatform
 import RaftTracing
 import Synchronization
 
@@ -37,13 +38,15 @@ final class TemporaryTraceLevels: Sendable {
     /// Keeps the current levels: they will not return to the former ones.
     func keep() { former.withLock { $0.take() }?.timer.cancel() }
 
-    private func set(_ level: TraceLevel, of module: String, keeping former: inout Former?) throws(RaftError) {
+    private func set(_ level: TraceLevel, of given: String, keeping former: inout Former?) throws(RaftError) {
         let before = tracer.levels
+        let names = before.map(\.module).filter { !$0.isEmpty }
+        let module = ValueText.word(given, among: names) ?? given
         if module.isEmpty {
             tracer.setLevel(level)
         } else if !tracer.setLevel(level, of: module) {
-            let names = before.map(\.module).filter { !$0.isEmpty }.joined(separator: ", ")
-            throw RaftError(.refused, "unknown module “\(module)”; accepted: \(names)", outcome: .rejected)
+            let accepted = names.joined(separator: ", ")
+            throw RaftError(.refused, "unknown module “\(module)”; accepted: \(accepted)", outcome: .rejected)
         }
         tracer.notice(
             .levelChanged,

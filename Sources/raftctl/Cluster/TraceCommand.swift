@@ -41,7 +41,7 @@ struct TraceCommand: AsyncParsableCommand {
         name: .long, parsing: .upToNextOption,
         help: ArgumentHelp(
             "Print the events in these files on one timeline, with a list of all leaders. Contacts no node.",
-            valueName: "file"))
+            valueName: "file"), transform: ValueText.path)
     var merge: [String] = []
 
     func validate() throws {

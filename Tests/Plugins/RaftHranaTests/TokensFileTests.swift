@@ -23,6 +23,11 @@ struct TokensFileTests {
         #expect(try load(Array("\u{FEFF}\(Self.line)\r\n".utf8)).role(of: "abc") == .write)
     }
 
+    @Test("A role and a hash may be in upper case")
+    func upperCase() throws {
+        #expect(try load(Array(Self.line.uppercased().utf8)).role(of: "abc") == .write)
+    }
+
     @Test("A comment in Latin-1 is reported with its line, and a reload keeps the listed tokens (N8)")
     func encoding() {
         let error = #expect(throws: Tokens.Problem.self) { try load(Array("\n\(Self.line) Jos".utf8) + [0xE9]) }

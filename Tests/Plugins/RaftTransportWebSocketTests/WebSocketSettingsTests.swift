@@ -1,3 +1,4 @@
+import RaftClient
 import RaftCore
 import RaftdModules
 import TestHelpers
@@ -45,6 +46,12 @@ struct WebSocketSettingsTests {
 
     @Test("Valid settings are accepted")
     func valid() throws { #expect(try problem([]) == nil) }
+
+    @Test("A scheme may be in upper case, and is recorded in lower case")
+    func upperCase() throws {
+        #expect(try problem(["members=1=WS://node-1/raft", "transport.listen=Ws://0.0.0.0:7101/raft"]) == nil)
+        #expect(try MemberAddress.parse("WSS://node-1/Raft") == "wss://node-1/Raft")
+    }
 
     @Test(
         "A mistake is found before the node starts, and the error names the setting (N3)",

@@ -56,6 +56,16 @@ struct TraceCommandTests {
         #expect(!sink.events(of: .levelChanged).isEmpty)
     }
 
+    @Test("A module is found in any case, and with whitespace around it", arguments: ["Transport", "transport\r"])
+    func spelling(module: String) async throws {
+        let tracer = RaftTracer(sink: MemorySink(), level: .info)
+        let transport = tracer.scoped(to: "transport")
+        try await withServer(tracer) { client, _ in
+            _ = try await client.setTraceLevel(.debug, of: module)
+            #expect(transport.level == .debug)
+        }
+    }
+
     @Test("An endpoint that does not answer does not hold up the others")
     func deadEndpoints() async throws {
         let recorder = try FlightRecorder(events: 64, cluster: "demo", node: 3)
