@@ -64,6 +64,9 @@ package enum ValueText {
         return path
     }
 
+    /// Parses the value of an option that is a path, or `-` for standard input or output.
+    package static func pathOrDash(_ text: String) throws -> String { trimmed(text) == "-" ? "-" : try path(text) }
+
     // MARK: Mistakes
 
     /// Returns the mistake in a text with a character that cannot be seen, or was not UTF-8; nil if there is none.
@@ -76,12 +79,23 @@ package enum ValueText {
             + "remove it"
     }
 
-    /// Returns the mistake in a path with syntax that nothing has removed, as in a file for `docker --env-file`.
+    /// Returns the mistake in a path that would name another file than it seems to.
     package static func problem(aboutPath path: Substring) -> String? {
-        let ends = [path.unicodeScalars.first, path.unicodeScalars.last].compactMap(\.self)
+        if path == "-" { return "does not mean standard input or output here: name a file, or write ./-" }
+        let scheme = path.prefix { $0.isASCII && ($0.isLetter || $0.isNumber) }
+        let rest = path[scheme.endIndex...]
+        if !scheme.isEmpty, rest.hasPrefix(scheme.lowercased() == "file" ? ":/" : "://") {
+            return "is a URL: write the path of a local file or directory, without \(scheme):"
+        }
+        return problem(aboutName: path)
+    }
+
+    /// Returns the mistake in a name with syntax that nothing has removed, as in a file for `docker --env-file`.
+    package static func problem(aboutName name: Substring) -> String? {
+        let ends = [name.unicodeScalars.first, name.unicodeScalars.last].compactMap(\.self)
         if ends.contains(where: isQuote) { return "has quotes, which would be a part of the name: remove them" }
         if ends.contains(where: \.properties.isWhitespace) { return "has a space around its path: remove it" }
-        return problem(aboutComment: path)
+        return problem(aboutComment: name)
     }
 
     private static func problem(aboutComment text: Substring) -> String? {

@@ -22,6 +22,11 @@ struct Endpoint: Sendable, CustomStringConvertible {
     /// Parses a URL. An error does not quote it, because it may have credentials.
     /// - Parameter isBase: Whether the URL is that of all signals, below which traces have the path `v1/traces`.
     init(_ given: GivenOption, isBase: Bool) throws(OptionProblem) {
+        // A URL's host and path may have these separators, so a list would be read as one URL.
+        let words = given.text.split { $0.isWhitespace || ";|".contains($0) }
+        guard !given.text.contains(","), !words.dropFirst().contains(where: { $0.contains("://") }) else {
+            throw given.problem("has several URLs, or a comma: write one URL, and let that collector forward the spans")
+        }
         guard let url = URLComponents(string: given.text, encodingInvalidCharacters: false),
             let scheme = url.scheme?.lowercased(), scheme == "http" || scheme == "https",
             let name = url.encodedHost, !name.isEmpty,

@@ -20,7 +20,7 @@ extension SettingsTable {
                 summary: "The id of this node in the cluster; with the autopilot, auto draws a random one and keeps it "
                     + "in node.data"),
             SettingKey(
-                "node.zone", .text,
+                "node.zone", .label,
                 summary: "The failure domain of this node, such as an availability zone; the autopilot spreads the "
                     + "voters over the zones"),
             SettingKey("node.data", .path, summary: "The data directory of this node, for storage on disk"),

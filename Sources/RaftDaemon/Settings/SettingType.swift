@@ -49,6 +49,11 @@ public struct SettingType: Sendable {
     /// A non-empty string.
     public static let text = SettingType(.text, accepted: "text") { $0.isEmpty ? "is empty" : nil }
 
+    /// A text that nodes compare with each other's, in which leftover quotes or a comment would make a difference.
+    static let label = SettingType(.text, accepted: text.accepted) {
+        text.problem($0) ?? ValueText.problem(aboutName: $0[...])
+    }
+
     /// The path of a file or a directory. A relative path is resolved against the directory of the settings file. The
     /// module reads an absolute path.
     public static let path = SettingType(

@@ -9,13 +9,16 @@ enum StrayPath {
     /// Returns such a file, or such a directory that is not empty; nil if there is none.
     /// - Parameters:
     ///   - path: The absolute path in the setting.
-    ///   - folder: The folder of the settings. A space or a quote before an absolute path made it relative to that.
+    ///   - folder: The folder of the settings. A space, a quote or `file:` before an absolute path made it relative
+    ///     to that.
     static func find(for path: String, from folder: SettingsFolder) -> String? {
         let components = path.split(separator: "/").map(String.init)[...]
         if let found = find(components, in: "", hasStrayed: false) { return found }
         guard let base = folder.resolve(".") else { return nil }
-        return (names(in: base) ?? []).lazy.filter { ValueText.withoutStrayCharacters($0).isEmpty }
-            .compactMap { find(components, in: base + "/" + $0, hasStrayed: true) }.first
+        return (names(in: base) ?? []).lazy.filter {
+            ["", "file:"].contains(ValueText.withoutStrayCharacters($0).lowercased())
+        }
+        .compactMap { find(components, in: base + "/" + $0, hasStrayed: true) }.first
     }
 
     private static func find(_ components: ArraySlice<String>, in directory: String, hasStrayed: Bool) -> String? {

@@ -23,7 +23,8 @@ struct BackupCommand: AsyncParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     @Argument(
-        help: "The file to write, or - for standard output. With --verify, the file to read.", transform: ValueText.path
+        help: "The file to write, or - for standard output. With --verify, the file to read.",
+        transform: ValueText.pathOrDash
     )
     var file: String
 

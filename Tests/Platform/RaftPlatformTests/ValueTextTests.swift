@@ -65,6 +65,13 @@ struct ValueTextTests {
 
     @Test(
         "The path of an option is rejected if it would have another name than it seems",
-        arguments: ["\"/a\"", "'/a'", "“/a”", "/a\r/b", "\u{FEFF}/a", "/a # data", "/caf\u{FFFD}"])
+        arguments: ["\"/a\"", "'/a'", "“/a”", "/a\r/b", "\u{FEFF}/a", "/a # data", "/caf\u{FFFD}", "file:///a", "-"])
     func wrongPath(text: String) { #expect(throws: ValueText.Problem.self) { try ValueText.path(text) } }
+
+    @Test("Only an option that takes a stream accepts a dash")
+    func dash() throws {
+        #expect(try ValueText.pathOrDash("-\r") == "-")
+        #expect(try ValueText.path("./-") == "./-")
+        #expect(throws: ValueText.Problem.self) { try ValueText.pathOrDash("file:///a") }
+    }
 }

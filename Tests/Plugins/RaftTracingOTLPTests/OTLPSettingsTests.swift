@@ -160,6 +160,9 @@ struct OTLPSettingsTests {
         "A wrong setting is reported with its place",
         arguments: [
             ("endpoint: localhost", "node.yaml:5:27: tracing.otlp.endpoint: is not a URL"),
+            ("endpoint: 'http://a/,http://b/'", "node.yaml:5:27: tracing.otlp.endpoint: has several URLs"),
+            ("endpoint: 'http://a;http://b'", "node.yaml:5:27: tracing.otlp.endpoint: has several URLs"),
+            ("endpoint: 'http://a:1 http://b:1'", "node.yaml:5:27: tracing.otlp.endpoint: has several URLs"),
             ("authorities: /a", "node.yaml:5:30: tracing.otlp.authorities: is set, but http://localhost:4318/"),
             ("headersFile: /none", "node.yaml:5:30: tracing.otlp.headersFile: names /none, which is not a readable"),
         ])

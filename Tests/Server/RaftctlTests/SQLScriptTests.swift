@@ -47,6 +47,12 @@ struct SQLScriptTests {
         #expect(RunSQLCommand.message(for: error).hasSuffix("write --file a.sql"))
     }
 
+    @Test("An export is not written to a file with the name -")
+    func exportToDash() throws {
+        let error = try #require(throws: (any Error).self) { try RunSQLCommand.parse(["--export", "-"]) }
+        #expect(RunSQLCommand.message(for: error).contains("does not mean standard input or output"))
+    }
+
     @Test(
         "A script whose lines end in CR is rejected, because its first comment would hide the rest",
         arguments: ["\r", "\n", "\r\n"])

@@ -30,7 +30,7 @@ package struct RestoreCommand<Node: NodeArguments>: RecoveryCommand {
             The backup file, from raftctl backup; the directory of raftctl archive; a file snapshot-… of a data \
             directory that is lost; an SQLite database, for a state machine that has one; or a snapshot of etcd, for a \
             daemon with etcd's API. With -, a file is read from standard input.
-            """, transform: ValueText.path)
+            """, transform: ValueText.pathOrDash)
     var backup: String
 
     @Option(

@@ -44,9 +44,20 @@ struct SpellingTests {
             ("node.data=/caf\u{FFFD}", "is not valid UTF-8"), ("clients.listen=unix: /c", "has a space"),
             ("members=1=unix:'/a'", "has quotes"), ("clients.listen=unix:/b;unix:/c", "several addresses"),
             ("node.data=/d #data", "a comment"), ("clients.listen=unix:@c # local", "a comment"),
+            ("node.zone=\"a\"", "has quotes"), ("node.zone=a # rack", "a comment"), ("node.data=file:///d", "is a URL"),
+            ("node.data=FILE:/d", "is a URL"), ("node.data=s3://d", "is a URL"),
+            ("tracing.spansFile=-", "does not mean standard input or output"),
         ])
     func misread(setting: String, cause: String) throws {
         #expect(try problem(Self.base, settings: [setting]).contains(cause))
+    }
+
+    @Test("A zone in a variable is rejected with quotes or a comment", arguments: ["'a'", "a # rack"])
+    func zone(text: String) throws {
+        let table = try load(Self.base).settings.table
+        let variable = table.environmentVariable(of: try #require(table["node.zone"]))
+        #expect(try problem(Self.base, environment: [variable: text]).contains("would be a part of the name"))
+        #expect(try problem(Self.base, environment: [variable: "Bob's rack #2"]) == "accepted")
     }
 
     @Test("A variable with a stray character before its name is not ignored", arguments: ["\u{FEFF}", " ", "\""])
@@ -77,7 +88,7 @@ struct SpellingTests {
         "Data under a name with stray characters is not abandoned, even after the setting was corrected",
         arguments: [
             "a/d\r", "a/d ", "a/d/\r", "a\r/d", "\"a/d\"", " ./a/d", " TOP/a/d", "“TOP/a/d”", "a/d # data", "a/d #data",
-            "\"a/d\"  # was /old",
+            "\"a/d\"  # was /old", "file://TOP/a/d",
         ])
     func strayData(name: String) async throws {
         try await withTemporaryDirectory { top in
