@@ -80,9 +80,11 @@ extension RunSQLCommand {
                 try show(results, index: index, summary: Self.summary(of: results))
             }
         } catch var failure as Failure {
-            if readsScript, let line = (failure.refusal as? SQLError)?.line(in: statements[0].sql) {
+            guard let error = failure.refusal as? SQLError else { throw failure }
+            if readsScript, let line = error.line(in: statements[0].sql) {
                 failure.message = "line \(line) of \(file ?? "standard input"): \(failure.message)"
             }
+            if let advice = error.adviceOnHiddenCharacter(in: statements[0].sql) { failure.message += "; \(advice)" }
             throw failure
         }
         await client.close()

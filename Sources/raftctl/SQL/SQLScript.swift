@@ -1,4 +1,6 @@
+#if SQLite
 import RaftFiles
+import RaftSQLite
 
 /// The statements in a file or a pipe, with the line endings that the `sqlite3` shell would read.
 ///
@@ -32,13 +34,15 @@ struct SQLScript {
     init(_ file: TextFile) throws(Failure) {
         let lines = file.text.utf8.split(separator: Self.lineFeed, omittingEmptySubsequences: false)
         let terminated = lines.dropLast()
-        // SQLite ends a comment only at LF, so it would silently skip the rest of such a script.
-        // An editor may have added one final LF. Without a comment, the CR of such a script may be that of a value.
-        let beforeLastCR = lines[0].dropLast().split(separator: Self.carriageReturn, omittingEmptySubsequences: false)
-            .dropLast()
-        let hidesText = lines.dropFirst().allSatisfy(\.isEmpty) && beforeLastCR.contains { $0.contains("--".utf8) }
-        if hidesText || terminated.isEmpty && !beforeLastCR.isEmpty {
+        // Without any LF, nothing tells whether a CR within quotes is a line ending or a part of the value.
+        if terminated.isEmpty, lines[0].dropLast().contains(Self.carriageReturn) {
             throw Failure(.usage, "the lines of \(file.name) end in CR alone: save it with LF or CRLF")
+        }
+        if let line = SQLStatement(file.text).lineWithHiddenSQL {
+            throw Failure(
+                .usage,
+                "line \(line) of \(file.name) has a comment that ends in CR alone, so SQLite would skip what follows: "
+                    + "save it with LF or CRLF")
         }
         guard !terminated.isEmpty, terminated.allSatisfy({ $0.last == Self.carriageReturn }) else {
             text = file.text
@@ -50,3 +54,4 @@ struct SQLScript {
         notice = "every line of \(file.name) ends in CRLF, which is read as LF, also within quotes"
     }
 }
+#endif

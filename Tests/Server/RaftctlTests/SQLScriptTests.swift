@@ -1,3 +1,4 @@
+#if SQLite
 import ArgumentParser
 import RaftFiles
 import TestHelpers
@@ -53,11 +54,31 @@ struct SQLScriptTests {
         #expect(RunSQLCommand.message(for: error).contains("does not mean standard input or output"))
     }
 
-    @Test(
-        "A script whose lines end in CR is rejected, because its first comment would hide the rest",
-        arguments: ["\r", "\n", "\r\n"])
-    func carriageReturns(end: String) {
-        let failure = #expect(throws: Failure.self) { try script("-- notes\rDELETE FROM note;" + end) }
+    @Test("A script whose lines all end in CR is rejected")
+    func carriageReturns() {
+        let failure = #expect(throws: Failure.self) { try script("-- notes\rDELETE FROM note;\r") }
         #expect(failure?.message == "the lines of a.sql end in CR alone: save it with LF or CRLF")
     }
+
+    @Test(
+        "A comment that ends in CR is rejected with its line, if it would hide a statement",
+        arguments: [
+            ("-- notes\rDELETE FROM note;\n", 1), ("-- notes\rDELETE FROM note;\r\n", 1),
+            ("SELECT 'a\nb';\nSELECT 1; -- it's one\r-- two\rSELECT 2;\nSELECT 3;\n", 3),
+        ])
+    func hiddenStatement(text: String, line: Int) {
+        let failure = #expect(throws: Failure.self) { try script(text) }
+        #expect(failure?.message.hasPrefix("line \(line) of a.sql has a comment that ends in CR alone") == true)
+    }
+
+    @Test(
+        "A CR that hides nothing stays, as in a literal",
+        arguments: [
+            "SELECT '-- x\ry\r';\n", "/* -- x\ry */ SELECT 1;\n", "-- x\r -- y\r\r\nSELECT 1;\n",
+            "SELECT 1;\rSELECT 2;\n",
+        ])
+    func harmless(text: String) throws {
+        #expect(Array(try script(text).text.utf8) == Array(text.utf8))
+    }
 }
+#endif

@@ -109,7 +109,7 @@ struct Frame {
         throw SQLError(.constraint, foreignKeys == nil ? "\(reason); \(cause)" : reason)
     }
 
-    private static var unpaired: SQLError {
+    static var unpaired: SQLError {
         SQLError(.notAllowed, "each call is one transaction: BEGIN and COMMIT must come in pairs within it")
     }
 }

@@ -145,21 +145,37 @@ struct StatementOutline {
     }
 }
 
-extension SQLError {
-    /// Returns the line in which the failed statement of a script begins, from 1; nil if the error names none.
-    /// - Parameter script: The only text of the command or the query.
-    public func line(in script: String) -> Int? {
-        guard let statement, statement > 0 else { return nil }
-        return script.withCString { start -> Int? in
-            var rest = start
-            for _ in 1..<statement where rest.pointee != 0 {
-                rest += StatementOutline(rest, isOneStatement: true).length
-            }
-            var tokens = Tokenizer(next: UnsafeRawPointer(rest).assumingMemoryBound(to: UInt8.self))
-            while let (token, bytes) = tokens.read() {
-                if token == .semicolon { continue }
-                let offset = UnsafeRawPointer(tokens.next) - UnsafeRawPointer(start) - bytes.count
-                return 1 + script.utf8.prefix(offset).count(where: { $0 == UInt8(ascii: "\n") })
+extension StatementOutline {
+    /// A token, a comment or one space in a text.
+    struct Lexeme {
+        let bytes: UnsafeBufferPointer<UInt8>
+        /// The line in which it begins, from 1.
+        let line: Int
+        /// The number of its statement, from 1; nil for a space, a comment or a semicolon.
+        let statement: Int?
+    }
+
+    /// Returns the first result of `transform` for the lexemes of a script that is not nil.
+    static func firstResult<Result>(in script: String, _ transform: (Lexeme) -> Result?) -> Result? {
+        script.withCString { start -> Result? in
+            var tokens = Tokenizer(next: UnsafeRawPointer(start).assumingMemoryBound(to: UInt8.self))
+            var line = 1
+            var statement = 0
+            var endOfStatement = start
+            while tokens.next.pointee != 0 {
+                let first = tokens.next
+                if UnsafeRawPointer(first) >= UnsafeRawPointer(endOfStatement) {
+                    statement += 1
+                    endOfStatement += StatementOutline(endOfStatement, isOneStatement: true).length
+                }
+                let token = tokens.advance()
+                let bytes = UnsafeBufferPointer(start: first, count: tokens.next - first)
+                let isOfStatement = token != nil && token != .semicolon
+                if let result = transform(Lexeme(bytes: bytes, line: line, statement: isOfStatement ? statement : nil))
+                {
+                    return result
+                }
+                line += bytes.count { $0 == UInt8(ascii: "\n") }
             }
             return nil
         }
@@ -219,7 +235,7 @@ private struct Tokenizer {
     }
 
     /// Moves behind a token; returns nil for a space or a comment.
-    private mutating func advance() -> Token? {
+    mutating func advance() -> Token? {
         let start = next
         let first = character
         next += 1
