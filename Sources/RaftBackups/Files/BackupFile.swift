@@ -15,11 +15,14 @@ final class BackupFile: Sendable {
     }
 
     /// Creates a file without a name for writing. It disappears if the process exits before `link(to:in:)`.
+    /// - Parameter path: The name of the file in later errors.
     /// - Throws: `StorageError`, even if the file system does not support such files.
-    convenience init(unnamedIn directory: String) throws(StorageError) {
+    init(unnamedIn directory: String, for path: String) throws(StorageError) {
         // The value of O_TMPFILE, a macro that Swift cannot import.
         let unnamed = 0o20000000 | O_DIRECTORY
-        try self.init(opening: directory, unnamed | O_WRONLY)
+        var file = try StorageFile(named: directory, unnamed | O_WRONLY)
+        file.path = path
+        self.file = file
     }
 
     /// Opens another reference to a descriptor of this process.

@@ -36,7 +36,9 @@ package final class BackupFileWriter {
         temporary = "\(path).\(getpid()).partial"
         try Self.checkName(path, replaces)
         // Linking an unnamed file needs /proc.
-        if access("/proc/self/fd", F_OK) == 0, let file = try? BackupFile(unnamedIn: Self.directory(of: path)) {
+        if access("/proc/self/fd", F_OK) == 0,
+            let file = try? BackupFile(unnamedIn: Self.directory(of: path), for: path)
+        {
             place = .unnamed
             self.file = file
         } else {

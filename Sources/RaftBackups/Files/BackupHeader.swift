@@ -1,4 +1,5 @@
 package import RaftCore
+import RaftFiles
 package import RaftMembership
 
 /// The header of a backup file: the cluster, the node, and the position of the state in it.
@@ -86,15 +87,10 @@ package struct BackupHeader: Hashable, Sendable {
 
     /// Throws if the first bytes of a file are those of a compressed one.
     static func rejectCompressed(_ bytes: [UInt8], _ path: String) throws(StorageError) {
-        let formats: [(name: String, magic: [UInt8], command: String)] = [
-            ("gzip", [0x1f, 0x8b], "gunzip -c"), ("zstd", [0x28, 0xb5, 0x2f, 0xfd], "zstd -dc"),
-            ("xz", [0xfd, 0x37, 0x7a, 0x58], "xz -dc"), ("bzip2", [0x42, 0x5a, 0x68], "bzip2 -dc"),
-            ("lz4", [0x04, 0x22, 0x4d, 0x18], "lz4 -dc"), ("zip", [0x50, 0x4b, 0x03, 0x04], "unzip -p"),
-        ]
-        guard let format = formats.first(where: { bytes.starts(with: $0.magic) }) else { return }
+        guard case .compressed(let name, let command) = BinaryFormat(of: bytes) else { return }
         throw StorageError(
             .foreign,
-            "\(path) is compressed with \(format.name): decompress it with '\(format.command)', and pipe the "
+            "\(path) is compressed with \(name): decompress it with '\(command)', and pipe the "
                 + "output into the command restore, with - as the file name")
     }
 

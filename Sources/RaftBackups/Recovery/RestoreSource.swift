@@ -20,8 +20,8 @@ package struct RestoreSource {
                 "\(path) is not a backup file, and not a database that state machine \(machine) can import: if it is "
                     + "a dump, load it into a new database, and restore the file of that database")
         }
-        let sqliteMagic = Array("SQLite format 3\0".utf8)
-        if try BackupFile(opening: path, O_RDONLY).read(at: 0, count: sqliteMagic.count) == sqliteMagic {
+        let start = try BackupFile(opening: path, O_RDONLY).read(at: 0, count: BinaryFormat.magicBytes)
+        if BinaryFormat(of: start) == .sqlite {
             throw StorageError(
                 .foreign,
                 "\(path) is an SQLite database, which state machine \(machine) cannot import: set machine.module to sql"

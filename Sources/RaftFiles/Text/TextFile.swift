@@ -59,8 +59,14 @@ public struct TextFile: Equatable, Sendable {
         let mark = Self.byteOrderMark.utf8
         let content = bytes.dropFirst(bytes.starts(with: mark) ? mark.count : 0)
         guard let text = Self.decode(content) else {
-            var error = TextFileError(
-                .notText, file: name, "\(Self.mistake(in: content, firstLine: firstLine)): save it as UTF-8")
+            let message =
+                switch BinaryFormat(of: content) {
+                case .sqlite?: "it is an SQLite database, and not text: name another file"
+                case .compressed(let format, let command)?:
+                    "it is compressed with \(format): decompress it with '\(command)'"
+                case nil: "\(Self.mistake(in: content, firstLine: firstLine)): save it as UTF-8"
+                }
+            var error = TextFileError(.notText, file: name, message)
             error.bytes = Array(content)
             throw error
         }

@@ -25,7 +25,7 @@ struct SQLScript {
                 file = try TextFile.standardInput(maximumBytes: Self.maximumBytes)
             }
         } catch {
-            guard error.bytes.starts(with: "SQLite format 3\0".utf8) else { throw Failure(error) }
+            guard BinaryFormat(of: error.bytes) == .sqlite else { throw Failure(error) }
             throw Failure(.usage, "\(error.file) is an SQLite database, and not a script: load it with raftd restore")
         }
         try self.init(file)

@@ -160,6 +160,7 @@ extension RealProcesses {
             let backup = ["backup", cluster.path("backup"), "--endpoint", cluster.clientAddress(1)]
             let ran = try await Ran.program("raftctl", backup, through: ["prlimit", "--fsize=4096"])
             #expect(ran.code == 1)
+            #expect(ran.complains(of: "cannot write \(cluster.path("backup")): "), "\(ran.error)")
             #expect(ran.complains(of: "raise the file size limit of 4096 bytes (LimitFSIZE="), "\(ran.error)")
         }
 

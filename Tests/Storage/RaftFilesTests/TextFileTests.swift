@@ -43,6 +43,17 @@ struct TextFileTests {
         #expect(error?.bytes == bytes)
     }
 
+    @Test(
+        "A compressed file or a database is named, and not taken for another encoding",
+        arguments: [
+            ([0x1F, 0x8B, 8, 0], "it is compressed with gzip: decompress it with 'gunzip -c'"),
+            (Array("SQLite format 3\0".utf8), "it is an SQLite database, and not text: name another file"),
+        ] as [([UInt8], String)])
+    func binary(bytes: [UInt8], message: String) {
+        let error = #expect(throws: TextFileError.self) { try read(bytes) }
+        #expect(error?.message == message)
+    }
+
     @Test("A file may be as large as the limit, and no larger", arguments: [1, 64 << 10, 200_000])
     func limit(size: Int) throws {
         let bytes = [UInt8](repeating: 0x61, count: size)

@@ -96,6 +96,11 @@ struct SettingsErrorTests {
         try expect(mistake, Self.base + mistake.yaml + "\n")
     }
 
+    @Test("A fence of Markdown around the settings", arguments: ["```", "~~~"])
+    func fence(fence: String) throws {
+        #expect(try problem("\(fence)yaml\n\(Self.base)\(fence)\n").contains("line 1 is a fence of Markdown"))
+    }
+
     @Test("Aliases that expand to a huge file")
     func nestedAliases() throws {
         var key = "&a0 [x, x, x, x, x, x, x, x]"
