@@ -9,7 +9,8 @@ extension NodeSettings {
             if key.name.hasPrefix("gateways."), !settings.hasSection(key.section) { continue }
             // The settings of an autopilot that is off would be rejected.
             if key.section == "autopilot", autopilot == nil { continue }
-            rows.append(("\(key.name): \(entry.value)", entry.origin.description))
+            let remark = entry.relative == nil ? "" : "; means \(entry.value) only in a file in the same folder"
+            rows.append(("\(key.name): \(entry.relative ?? entry.value)", entry.origin.description + remark))
         }
         for gateway in gateways where settings.table.contents(ofSection: "gateways.\(gateway)").isEmpty {
             rows.append(("gateways.\(gateway): {}", "has no settings"))

@@ -10,6 +10,9 @@ struct SettingsSource: Sendable {
         var elements: [SettingOrigin] = []
         /// Whether the value had whitespace around it.
         var wasTrimmed = false
+        /// The value with its relative paths, if it would be rejected with absolute ones. The name of their folder may
+        /// have a comma, or look like a comment.
+        var relative: SettingValue?
     }
 
     private(set) var entries: [String: Entry] = [:]
@@ -108,10 +111,14 @@ struct SettingsSource: Sendable {
                         "“\(text)” is relative to a directory whose name is not valid UTF-8: rename that directory, or "
                             + "write another, absolute path\(advice)")
                 }
-                return text[..<path.startIndex] + whole
+                let resolved = text[..<path.startIndex] + whole
+                if (try? key.type.parse(String(resolved))) == nil { entries[key.name]?.relative = entry.value }
+                return String(resolved)
             }
             switch entry.value.content {
-            case .text(let text): entries[key.name]?.value = .text(try resolve(text, entry.origin))
+            case .text(let text):
+                let resolved = try resolve(text, entry.origin)
+                entries[key.name]?.value = .text(resolved)
             case .list(let elements):
                 var resolved: [String] = []
                 for (element, origin) in zip(elements, entry.elements) { resolved.append(try resolve(element, origin)) }

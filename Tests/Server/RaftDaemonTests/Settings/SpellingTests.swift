@@ -137,4 +137,18 @@ struct SpellingTests {
             #expect(error?.message.hasSuffix("move the data in \(folder) there") == true)
         }
     }
+
+    @Test(
+        "The output of check is accepted, and means the same, whatever the name of its folder",
+        arguments: ["/a,b", "/a # b", "/a$b"])
+    func report(folder: String) throws {
+        func load(_ yaml: String) throws -> NodeSettings {
+            try NodeSettings(yaml: yaml, path: folder + "/1.yaml", registry: builtins())
+        }
+        let report = try load("node: { id: 1, data: d }\nmembers: [1=unix:1.sock]\n").report
+        #expect(report.contains("means [\"1=unix:\(folder)/1.sock\"] only in a file in the same folder"))
+        let again = try load(report)
+        #expect(again.dataDirectory == folder + "/d")
+        #expect(again.members.map(\.address) == ["unix:\(folder)/1.sock"])
+    }
 }
