@@ -143,6 +143,20 @@ extension RealProcesses {
             #expect(ran.complains(of: "standard output cannot be written: No space left on device"), "\(ran.error)")
         }
 
+        #if SQLite
+        @Test("An export syncs its directory after it has its name, and fails if that does", .slow)
+        func exportSyncsDirectory() async throws {
+            let cluster = try await ProcessCluster.started(size: 1, ["machine.module": "sql"])
+            #expect(try await cluster.raftctl(["sql", "CREATE TABLE t (a)"]).code == 0)
+            var environment = try await cluster.compileHost()
+            environment["RAFT_ANSWER"] = "failing-sync-after-export"
+            let ran = try await cluster.raftctl(
+                ["sql", "--export", cluster.path("export.db")], environment: environment)
+            #expect(ran.code == 1)
+            #expect(ran.complains(of: "cannot sync", "Input/output error"), "\(ran.error)")
+        }
+        #endif
+
         // MARK: File size
 
         @Test("At a limit on file size, a node exits at its start, and names the limit", .slow)

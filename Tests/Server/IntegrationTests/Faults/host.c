@@ -83,6 +83,13 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     return result;
 }
 
+// Fails for a directory once it has the file export.db, so that only a sync after the rename of that file notices.
+int fsync(int fd) {
+    if (!answers("failing-sync-after-export") || faccessat(fd, "export.db", F_OK, 0) != 0) return REAL(fsync)(fd);
+    errno = EIO;
+    return -1;
+}
+
 int getentropy(void *bytes, size_t count) {
     if (!answers("no-getentropy")) return REAL(getentropy)(bytes, count);
     errno = ENOSYS;
