@@ -119,14 +119,27 @@ class Cursor(turso_serverless.Cursor):
             self._rowcount = len(self._rows)  # RETURNING gives a row for each changed one.
         return self
 
+    def executemany(self, sql, seq_of_parameters):
+        self._ensure_open()
+        self.connection._ensure_open()
+        self._clear()
+        if not _is_dml(sql):
+            raise ProgrammingError("executemany() takes only INSERT, UPDATE, DELETE or REPLACE")
+        rows = map(self._convert_params, seq_of_parameters)
+        self._rowcount = self.connection._session.execute_many(sql, rows, self.connection._implicit_begin(sql))
+        return self
+
     def executescript(self, sql_script):
         self._ensure_open()
         self.connection.commit()
+        self._clear()
+        self.connection._session.execute_script(sql_script)
+        return self
+
+    def _clear(self):
         self._rows = []
         self._description = None
         self._rowcount = -1
-        self.connection._session.execute_script(sql_script)
-        return self
 
 
 def _check_mode(name, mode):

@@ -13,6 +13,7 @@ from turso_serverless.dbapi import _first_keyword
 from turso_serverless.protocol import ProtocolError, build_batch_step, decode_value
 from turso_serverless.session import StmtResult
 
+from . import batches
 from .errors import TRANSIENT, OutcomeUnknown, make_error
 
 
@@ -54,28 +55,16 @@ class Session:
 
     def execute_stmt(self, sql, args=None, named_args=None, want_rows=True, begin=None):
         """Runs a statement. If no transaction is open, the statement `begin` opens one in the same request."""
-        steps = [_make_step(sql, args, named_args, want_rows)]
-        keyword = _first_keyword(sql)
-        with self._lock:
-            if keyword == "ROLLBACK" and not re.search(r"(?i)\bTO\b", sql) and not self.autocommit:
-                self._roll_back()
-                return self._decode(None)
-            self._check_has_not_failed()
-            if self._begun_by:
-                # A text without a first keyword may be anything, such as ";COMMIT".
-                commits = keyword in ("COMMIT", "END", "") or keyword == "RELEASE" and self._begun_by != "BEGIN"
-            elif begin:
-                steps = [build_batch_step(begin), {**steps[0], "condition": {"type": "ok", "step": 0}}]
-                keyword = "BEGIN"
-                commits = False
-            else:
-                commits = _may_write(keyword, sql)
-            request = {"type": "batch", "batch": {"steps": steps}}
+        results = self._execute(sql, [_make_step(sql, args, named_args, want_rows)], begin)
+        return self._decode(results[-1] if results else None)
 
-            def attempt():
-                return self._run(request, sql, keyword=keyword, commits=commits)
-            # Without an open transaction, the caller has seen nothing that a retry could contradict.
-            return self._decode(attempt() if self._begun_by else self._retry(attempt))
+    def execute_many(self, sql, rows, begin):
+        """Runs a write for each pair of positional and named values, until one fails. Returns the changed rows."""
+        counts = [sum(result["affected_row_count"] for result in self._execute(sql, steps, begin))
+                  for steps in batches.split(_make_step(sql, *row, want_rows=False) for row in rows)]
+        if not counts and begin and self.autocommit:
+            self.execute_stmt(begin)  # The module sqlite3 begins a transaction even without rows.
+        return sum(counts)
 
     def execute_script(self, sql):
         """Runs statements in order. It is never retried, because the first ones may have committed."""
@@ -88,6 +77,34 @@ class Session:
         with self._lock:
             self._close_stream()
             self._transport.close()
+
+    def _execute(self, sql, steps, begin):
+        """Runs steps of one statement in one request, until one fails. Returns the results, with that of `begin`."""
+        keyword = _first_keyword(sql)
+        with self._lock:
+            if keyword == "ROLLBACK" and not re.search(r"(?i)\bTO\b", sql) and not self.autocommit:
+                self._roll_back()
+                return []
+            self._check_has_not_failed()
+            if self._begun_by:
+                # A text without a first keyword may be anything, such as ";COMMIT".
+                commits = keyword in ("COMMIT", "END", "") or keyword == "RELEASE" and self._begun_by != "BEGIN"
+            elif begin:
+                steps = [build_batch_step(begin), *steps]
+                keyword = "BEGIN"
+                commits = False
+            else:
+                commits = _may_write(keyword, sql)
+            results = []
+
+            def attempt():
+                # Steps that have committed alone must not run again. Any others are lost with their stream.
+                if not commits:
+                    results.clear()
+                self._run(_make_batch(steps[len(results):]), sql, keyword=keyword, commits=commits, results=results)
+                return results
+            # Without an open transaction, the caller has seen nothing that a retry could contradict.
+            return attempt() if self._begun_by else self._retry(attempt)
 
     # MARK: Failures
 
@@ -112,17 +129,19 @@ class Session:
 
     def _roll_back(self):
         if self._begun_by:
-            steps = [build_batch_step("ROLLBACK")]
             try:
-                self._run({"type": "batch", "batch": {"steps": steps}}, "", keyword="ROLLBACK", commits=False)
+                self._run(_make_batch([build_batch_step("ROLLBACK")]), "", keyword="ROLLBACK", commits=False)
             except Error:
                 self._close_stream()  # Without its baton, nobody can commit the transaction.
         self._failure = None
 
     # MARK: The stream
 
-    def _run(self, request, sql, *, keyword, commits):
-        """Sends a request once, and returns the result of its last statement. `commits` is whether it can commit."""
+    def _run(self, request, sql, *, keyword, commits, results=None):
+        """Sends a request once. `commits` is whether it can commit.
+
+        The list `results` gets those of a batch's successful steps, also if a later step fails.
+        """
         requests = [request, {"type": "get_autocommit"}]
         if "foreign_keys" in sql.lower():
             requests.append({"type": "execute", "stmt": {"sql": "PRAGMA foreign_keys"}})
@@ -143,6 +162,8 @@ class Session:
                 raise error from failure.__cause__
             raise
 
+        if results is not None:
+            results += result or []
         if state is not None:
             self._begun_by = None if state["is_autocommit"] else self._begun_by or keyword
         for rows, _ in pragma:
@@ -151,7 +172,7 @@ class Session:
         if state_error and not error:
             error = make_error("OUTCOME_UNKNOWN", f"the state of the transaction is unknown: {state_error}")
         if not error or error.code == "SQL_NO_STATEMENT":
-            return result
+            return
         is_lost = state_error or error.code in TRANSIENT or isinstance(error, OutcomeUnknown)
         error = _refine(error, commits)
         if was_in_transaction and (is_lost or not self._begun_by):
@@ -199,7 +220,7 @@ class Session:
         return json.dumps({"baton": self._baton or self._counters, "requests": requests}, ensure_ascii=False).encode()
 
     def _exchange(self, body, count, timeout):
-        """Sends `count` requests, and returns a result and an error for each, of which one is None."""
+        """Sends `count` requests, and returns a result and an error for each. Only a batch can have both."""
         response = self._transport.post(body, timeout)
         try:
             outcomes = [_parse_outcome(result) for result in response["results"]]
@@ -233,9 +254,10 @@ def _parse_outcome(result):
     response = result["response"]
     if response["type"] != "batch":
         return response.get("result", response), None
+    results = list(filter(None, response["result"]["step_results"]))
     for error in filter(None, response["result"]["step_errors"]):
-        return None, make_error(error["code"], error["message"])
-    return response["result"]["step_results"][-1], None
+        return results, make_error(error["code"], error["message"])
+    return results, None
 
 
 def _refine(error, commits):
@@ -252,6 +274,12 @@ def _may_write(keyword, sql):
     if keyword == "PRAGMA":
         return bool(re.search(r"(?i)user_version|application_id", sql))
     return keyword not in ("SELECT", "VALUES", "EXPLAIN", "BEGIN", "SAVEPOINT")
+
+
+def _make_batch(steps):
+    """Returns the request in which each step runs only if the one before it has succeeded."""
+    later = [{**step, "condition": {"type": "ok", "step": before}} for before, step in enumerate(steps[1:])]
+    return {"type": "batch", "batch": {"steps": [steps[0], *later]}}
 
 
 def _make_step(sql, args, named_args, want_rows):

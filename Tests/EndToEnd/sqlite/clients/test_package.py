@@ -1,5 +1,5 @@
 """Tests of the package swift_raft_sql against real nodes, whose URLs are in GATEWAYS. check-clients.py runs them."""
-import contextlib, copy, datetime, os, socket, sqlite3, threading
+import contextlib, copy, datetime, itertools, os, socket, sqlite3, threading
 from concurrent.futures import ThreadPoolExecutor
 
 import django.conf, django.db, pytest, sqlalchemy as sa
@@ -113,6 +113,127 @@ def test_wrong_options_are_rejected_without_showing_the_token(url, options):
     with pytest.raises(driver.ProgrammingError) as raised:
         driver.connect(url, **options)
     assert "secret" not in str(raised.value)
+
+
+# MARK: executemany
+
+@pytest.fixture
+def clock(monkeypatch):
+    """Stops the clock by which batches are sized. Returns a list with its seconds."""
+    seconds = [0]
+    monkeypatch.setattr("swift_raft_sql.batches.monotonic", lambda: seconds[0])
+    return seconds
+
+
+def record_inserts(proxy):
+    """Returns a list that gets the body of each request with an INSERT."""
+    bodies = []
+    proxy.choose_fault = lambda body: bodies.append(body) if "INSERT" in body else None
+    return bodies
+
+
+def numbers(count):
+    return ([number] for number in range(count))
+
+
+def reusing_a_list():
+    row = []
+    for row[:] in numbers(40):
+        yield row
+
+
+@pytest.mark.parametrize("isolation_level", ["", None])
+@pytest.mark.parametrize("sql, make_rows", [
+    (INSERT, lambda: numbers(40)), (INSERT, list), (INSERT, reusing_a_list),
+    ("INSERT INTO t VALUES (:a)", lambda: [{"a": 1}, {"a": 2}, {"a": 3}]),
+    ("INSERT OR IGNORE INTO t VALUES (? / 2), (-1)", lambda: numbers(9)),
+    ("INSERT INTO t VALUES (last_insert_rowid() * 100 + changes() + ?)", lambda: numbers(5)),
+    ("UPDATE t SET a = a - ?", lambda: numbers(5)), ("INSERT INTO missing VALUES (?)", lambda: numbers(5)),
+    (INSERT, lambda: ([1 / (5 - number)] for number in range(9))),
+    *[(INSERT, lambda wrong=wrong: [*numbers(5), wrong, [6]]) for wrong in ([0], [], [8, 9], [object()], [2**63], ["\ud800"])]])
+def test_executemany_gives_the_results_and_errors_of_sqlite3(clock, isolation_level, sql, make_rows):
+    def run(connection):
+        with contextlib.closing(connection):
+            cursor = connection.execute(INSERT, [-7])
+            connection.commit()
+            try:
+                outcome = cursor.executemany(sql, make_rows()).fetchall(), cursor.rowcount
+            except Exception as error:
+                outcome = type(error).__name__
+            # A statement that does not compile begins no transaction in the module sqlite3.
+            state = outcome, cursor.lastrowid, "missing" in sql or connection.in_transaction
+            rows = connection.execute("SELECT a FROM t ORDER BY rowid").fetchall()
+            connection.rollback()
+            return state, rows, connection.execute("SELECT a FROM t ORDER BY rowid").fetchall()
+
+    local = sqlite3.connect(":memory:", isolation_level=isolation_level)
+    local.execute("CREATE TABLE t (a UNIQUE)")
+    assert run(driver.connect(URLS[0], isolation_level=isolation_level)) == run(local)
+
+
+def test_executemany_with_returning_counts_its_rows_and_returns_none():
+    with driver.connect(URLS[0]) as connection:
+        cursor = connection.executemany(INSERT + " RETURNING a", numbers(3))
+    assert (cursor.rowcount, cursor.description, cursor.fetchall()) == (3, None, [])
+
+
+@pytest.mark.parametrize("count, value_bytes, requests", [(2500, 10, 4), (20, 100_000, 11), (3, 300_000, 3)])
+def test_executemany_sends_batches_of_a_bounded_size(proxy, stored, clock, count, value_bytes, requests):
+    bodies = record_inserts(proxy)
+    values = [f"{number:0{value_bytes}}" for number in range(count)]
+    with driver.connect(proxy.url) as connection:
+        assert connection.executemany(INSERT, zip(values)).rowcount == count
+    assert len(bodies) == requests
+    assert max(map(len, bodies)) < 400_000
+    assert stored() == values
+
+
+@pytest.mark.parametrize("slow_part", ["statement", "iterator"])
+def test_a_batch_of_executemany_takes_about_a_second(clock, slow_part):
+    def steps():
+        while True:
+            clock[0] += 0.25 * (slow_part == "iterator")
+            yield {}
+    sizes = []
+    for batch in itertools.islice(driver.batches.split(steps()), 4):
+        clock[0] += 0.25 * len(batch) * (slow_part == "statement")
+        sizes.append(len(batch))
+    assert sizes == [1, 4, 4, 4]
+
+
+def test_executemany_sends_its_rows_when_the_iterator_slows_down(clock):
+    def steps():
+        for number in range(6):
+            clock[0] += 2 * (number >= 3)
+            yield {}
+    assert [len(batch) for batch in driver.batches.split(steps())] == [1, 3, 1, 1]
+
+
+@pytest.mark.parametrize("isolation_level, error, rows", [("", driver.OperationalError, 0), (None, driver.OutcomeUnknown, 5)])
+def test_executemany_does_not_repeat_a_batch_whose_response_is_lost(proxy, stored, clock, isolation_level, error, rows):
+    connection = driver.connect(proxy.url, isolation_level=isolation_level)
+    fail_once(proxy, '"value": "3"', "response")
+    with pytest.raises(error):
+        connection.executemany("INSERT INTO t VALUES (random() / 2 + ?)", numbers(5))
+    assert connection.needs_rollback == (isolation_level is not None)
+    connection.rollback()
+    assert len(stored()) == rows
+
+
+def test_executemany_in_autocommit_continues_at_a_rejected_row(stored, clock, monkeypatch):
+    connection = driver.connect(URLS[0], isolation_level=None)
+    post = connection._session._transport.post
+
+    def reject_third_row(body, timeout):
+        if b'"value": "2"' not in body:
+            return post(body, timeout)
+        monkeypatch.undo()
+        response = post(body.replace(b'"value": "2"', b'"value": "0"'), timeout)
+        response["results"][0]["response"]["result"]["step_errors"][1]["code"] = "SQLITE_BUSY"
+        return response
+    monkeypatch.setattr(connection._session._transport, "post", reject_third_row)
+    assert connection.executemany(INSERT, numbers(5)).rowcount == 5
+    assert stored() == [0, 1, 2, 3, 4]
 
 
 # MARK: Lost connections
