@@ -1,4 +1,5 @@
 #if SQLite
+import Dispatch
 import RaftCore
 import RaftDaemon
 import RaftSQLite
@@ -38,6 +39,33 @@ struct BatchTests {
         let request = [Endpoint.pipeline.rawValue] + pipeline(operations).utf8
         let response = await gateway.router.serveRelayed(request, as: .write, memory: gateway.makeShare())
         return Reply(status: response.status, text: String(decoding: response.body, as: UTF8.self))
+    }
+
+    /// Counts how often its tasks are resumed.
+    private final class CountingExecutor: TaskExecutor {
+        let jobs = Atomic(0)
+
+        func enqueue(_ job: consuming ExecutorJob) {
+            jobs.add(1, ordering: .relaxed)
+            let job = UnownedJob(job)
+            DispatchQueue.global().async { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+        }
+    }
+
+    @Test("A batch in an open transaction does not switch threads for each step")
+    func withinTransaction() async throws {
+        try await Cluster.run { cluster in
+            let baton = await cluster.leader.post([execute("BEGIN"), insert]).baton
+            let steps = Array(repeating: step(Self.write), count: 200) + [step("COMMIT"), step(Self.write)]
+            let executor = CountingExecutor()
+            let reply = await withTaskExecutorPreference(executor) {
+                await cluster.leader.post([#"{"type":"batch",\#(batch(steps))}"#], baton: baton)
+            }
+            let jobs = executor.jobs.load(ordering: .relaxed)
+            #expect(jobs < 50)
+            #expect(reply.codes == [nil])
+            #expect(await cluster.count() == "202")
+        }
     }
 
     @Test("A chained batch needs no write lock, also with stored SQL, and the stream continues with its counters")

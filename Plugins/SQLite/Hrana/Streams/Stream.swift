@@ -57,7 +57,8 @@ struct Stream {
             guard !isClosed else { throw HranaError(.streamClosed, "an earlier request has closed the stream") }
             switch operation {
             case .execute(let statement): try output.write(await execute(statement))
-            case .batch(let steps): await run(steps, into: &output)
+            case .batch(let steps):
+                await withTaskExecutorPreference(connection.transactionExecutor) { await run(steps, into: &output) }
             case .sequence(let text):
                 try await run(script: try await statements(in: text))
                 output.writeDone("sequence")

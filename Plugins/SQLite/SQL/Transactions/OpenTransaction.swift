@@ -50,6 +50,8 @@ actor OpenTransaction {
     private var timer: Task<Void, Never>?
 
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
+    /// An executor on the same queue, whose tasks call this actor without a switch of threads.
+    nonisolated var taskExecutor: any TaskExecutor { QueueTaskExecutor(queue: executor.queue) }
 
     private init(
         on node: any RaftNode<SQLiteMachine>, _ machine: SQLiteMachine, isReadOnly: Bool, quota: OpenTransactions.Quota,
@@ -447,11 +449,23 @@ final class OpenTransactions: Sendable {
 
 /// An executor whose jobs may block.
 private final class QueueExecutor: SerialExecutor {
-    private let queue = DispatchQueue(label: "raft.sql.transaction")
+    let queue = DispatchQueue(label: "raft.sql.transaction")
 
     func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         queue.async { [self] in job.runSynchronously(on: asUnownedSerialExecutor()) }
+    }
+}
+
+/// An executor for the tasks that call an actor on a ``QueueExecutor``.
+private final class QueueTaskExecutor: TaskExecutor {
+    private let queue: DispatchQueue
+
+    init(queue: DispatchQueue) { self.queue = queue }
+
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        queue.async { [self] in job.runSynchronously(on: asUnownedTaskExecutor()) }
     }
 }
 #endif

@@ -70,6 +70,12 @@ public actor ReplicatedConnection {
     /// Whether no transaction is open. One that was aborted counts as open until `ROLLBACK` or `COMMIT`.
     public var isAutocommit: Bool { open == nil && !state.hasLostTransaction }
 
+    /// The executor on which the open transaction runs its statements; nil if there is none.
+    ///
+    /// Two switches of threads cost more than a small write. To avoid them, run a series of statements within
+    /// `withTaskExecutorPreference`.
+    public var transactionExecutor: (any TaskExecutor)? { open?.taskExecutor }
+
     /// Creates a connection. It holds no resources outside a transaction.
     /// - Parameters:
     ///   - node: The member that serves the connection.
