@@ -25,6 +25,25 @@ struct OutputTests {
         #expect(try JSON.text(JSON(key: [0xFF], value: nil)) == #"{"keyBase64":"/w==","value":null}"#)
     }
 
+    @Test("A table grows with its cells, and not with its rows times its widest cell", arguments: [false, true])
+    func wideCell(isHead: Bool) {
+        let wide = String(repeating: "x", count: 10_000)
+        var table = TextTable(isHead ? wide : "body", "tag")
+        table.add([isHead ? "body" : wide, "tag"])
+        for _ in 0..<100 { table.add(["short", "tag"]) }
+        let first = ["body   tag\n", "\(wide)  tag\n"]
+        #expect(
+            table.text == (isHead ? first[1] + first[0] : first.joined())
+                + String(repeating: "short  tag\n", count: 100))
+    }
+
+    @Test("A column whose cells are all wide stays aligned")
+    func wideColumn() {
+        var table = TextTable("a", "b")
+        for count in [100, 120, 90] { table.add([String(repeating: "x", count: count), "b"]) }
+        #expect(table.text.split(separator: "\n").map(\.count) == [123, 123, 123, 123])
+    }
+
     @Test("The JSON object of a status has every documented field, in a fixed order")
     func status() throws {
         #expect(
