@@ -18,7 +18,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         enum Action {
             case probe
             case run(Endpoint, ClientRole)
-            /// The body is discarded. The response follows it, because an early close could destroy the response.
+            /// The body is discarded. The response follows it, or as much of it as a request may have.
             case reject(HranaError)
         }
 
@@ -27,6 +27,13 @@ final class HTTPConnection: ChannelDuplexHandler {
         let memory: MemoryBudget.Share
         var action: Action
         var body: [UInt8] = []
+        /// The size of the body so far, with the bytes that were discarded.
+        var receivedBytes = 0
+        /// Whether the body is too large, so that the response does not wait for its end.
+        ///
+        /// The rest is still read until the deadline. Many clients read only after they have sent everything, and an
+        /// early close would destroy their response.
+        var isAnsweredEarly = false
         /// The search in a body for which there is no memory; nil for other requests.
         var discarded: BatonSearch?
         /// Whether the connection closes after the response.
@@ -132,18 +139,30 @@ final class HTTPConnection: ChannelDuplexHandler {
             if head.version == .http1_1, head.headers.first(name: "expect")?.lowercased() == "100-continue" {
                 context.writeAndFlush(NIOAny(ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)
             }
-        case .body(let bytes): append(bytes)
+        case .body(let bytes):
+            meter.addReceived(bytes: bytes.readableBytes)
+            guard incoming?.isAnsweredEarly == false else { return }
+            append(bytes)
+            if let incoming, incoming.isAnsweredEarly { enqueue(incoming, context) }
         case .end:
             guard var exchange = incoming.take() else { return }
+            hasLastRequest = exchange.isLast
+            if exchange.isAnsweredEarly {
+                if case .idle = phase { waitForRequest(context) }
+                return
+            }
             if exchange.discarded?.hasFoundTransaction == true {
                 // It may be a `COMMIT` that a proxy repeats. After `OVERLOADED`, a client runs the transaction again.
                 exchange.action = .reject(HranaError(unknownTransaction: "the gateway is out of memory for requests"))
             }
-            guard queue.count < limits.pipelinedRequests else { return abort(context) }
-            hasLastRequest = exchange.isLast
-            queue.append(exchange)
-            serveNext()
+            enqueue(exchange, context)
         }
+    }
+
+    private func enqueue(_ exchange: Exchange, _ context: ChannelHandlerContext) {
+        guard queue.count < limits.pipelinedRequests else { return abort(context) }
+        queue.append(exchange)
+        serveNext()
     }
 
     private func makeExchange(_ head: HTTPRequestHead) -> Exchange {
@@ -191,12 +210,17 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     private func append(_ bytes: ByteBuffer) {
-        meter.addReceived(bytes: bytes.readableBytes)
         guard var exchange = incoming.take() else { return }
         defer { incoming = exchange }
+        exchange.receivedBytes += bytes.readableBytes
+        exchange.isAnsweredEarly = exchange.receivedBytes > limits.requestBytes
         exchange.discarded?.search(bytes.readableBytesView)
-        guard case .run = exchange.action else { return }
-        if exchange.body.count + bytes.readableBytes > limits.requestBytes {
+        // A lack of memory must not invite the retry of a request that turns out to be too large.
+        switch exchange.action {
+        case .run: break
+        case .probe, .reject: guard exchange.isAnsweredEarly, exchange.discarded != nil else { return }
+        }
+        if exchange.isAnsweredEarly {
             exchange.action = .reject(
                 HranaError(.requestTooLarge, "the request has more than \(limits.requestBytes) bytes: split it"))
         } else if !exchange.memory.reserve(bytes.readableBytes) {
@@ -238,7 +262,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // A request that has begun gets its own response, or none.
-        if error is HTTPParserError, !hasLastRequest, case .idle = phase {
+        if error is HTTPParserError, !hasLastRequest, incoming?.isAnsweredEarly != true, case .idle = phase {
             let response = Response(rejecting: HranaError(.malformed, "this is not a valid HTTP/1.1 request: \(error)"))
             context.writeAndFlush(NIOAny(Self.encode(response, hasBody: true, isLast: true)), promise: nil)
         }
@@ -338,13 +362,20 @@ final class HTTPConnection: ChannelDuplexHandler {
         context.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenComplete { [memory = exchange.memory] result in
             // The response counts until the socket has taken it.
             withExtendedLifetime(memory) {}
-            guard case .success = result, !isLast else { return self.abort(context) }
+            guard case .success = result else { return self.abort(context) }
             self.phase = .idle
-            if self.isQuiescing, self.queue.isEmpty, self.incoming == nil { return self.abort(context) }
-            let timeout = self.incoming == nil ? self.limits.idleTimeout : self.limits.transferTimeout
-            self.deadline = context.eventLoop.now + timeout
-            self.serveNext()
+            // A last request that is still arriving was answered early. Its end closes the connection.
+            if exchange.isLast, self.incoming != nil { return }
+            if isLast { return self.abort(context) }
+            self.waitForRequest(context)
         }
+    }
+
+    /// Continues after a response, unless no further request may follow.
+    private func waitForRequest(_ context: ChannelHandlerContext) {
+        if hasLastRequest || isQuiescing, queue.isEmpty, incoming == nil { return abort(context) }
+        deadline = context.eventLoop.now + (incoming == nil ? limits.idleTimeout : limits.transferTimeout)
+        serveNext()
     }
 
     private func recordInAuditLog(_ response: Response, to exchange: Exchange) {

@@ -295,6 +295,22 @@ struct HTTPTests {
             #expect(try run(get("/v2", "x: \(String(repeating: "x", count: 20_000))\r\n")) == ("400", false))
             #expect(try run(get("/v2"), between: drain) == ("200", false))
             #expect(try run(head, "{\"baton\":1}", between: drain) == ("100 413", false))
+
+            // A body beyond the limit gets one response at once, and the rest is discarded until the deadline.
+            func chunked(_ path: String, _ headers: String = "") -> String {
+                "POST \(path) HTTP/1.1\r\n\(headers)transfer-encoding: chunked\r\n\r\n"
+            }
+            let chunk = "6\r\n      \r\n"
+            let end = "0\r\n\r\n"
+            let open = chunked("/v2/pipeline") + chunk
+            #expect(try run(open) == ("", true))
+            #expect(try run(open, chunk) == ("413", true))
+            #expect(try run(open, chunk, chunk, end, get("/v2")) == ("413 200", true))
+            #expect(try run(open, chunk, "x\r\n") == ("413", false))
+            #expect(try run(open + chunk, chunk, between: wait(.seconds(40))) == ("413", false))
+            #expect(try run(chunked("/v2/pipeline", Self.last), chunk, chunk, chunk) == ("413", true))
+            #expect(try run(chunked("/v2/pipeline", Self.last), chunk, chunk, end) == ("413", false))
+            #expect(try run(chunked("/other"), chunk, chunk) == ("404", true))
         }
     }
 
