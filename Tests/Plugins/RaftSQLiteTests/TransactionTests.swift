@@ -75,10 +75,12 @@ struct TransactionTests {
     }
 
     @Test(
-        "ROLLBACK TO runs no write again, also after a replay, unless there are virtual tables",
+        "ROLLBACK TO runs no write again, also after a replay, unless it undoes one to a virtual table",
         arguments: [false, true])
-    func savepointsOfDraft(hasVirtualTable: Bool) throws {
-        let bench = try Bench("CREATE TABLE t (a);" + (hasVirtualTable ? "CREATE VIRTUAL TABLE f USING fts5 (a)" : ""))
+    func savepointsOfDraft(writesVirtualTable: Bool) throws {
+        let trigger = "CREATE TRIGGER x AFTER INSERT ON t WHEN 0 BEGIN INSERT INTO f VALUES (1); END"
+        let bench = try Bench(
+            "CREATE TABLE t (a); CREATE VIRTUAL TABLE f USING fts5 (a);" + (writesVirtualTable ? trigger : ""))
         let draft = bench.machine.draft
         var writes = Draft.Writes(foreignKeys: nil)
         writes.begin(base: try draft.commandCount(), availableBytes: .max)
@@ -91,8 +93,47 @@ struct TransactionTests {
         let before = try draft.read(after: writes) { sqlite3_total_changes64($0.handle) }
         writes.rollback(toSavepointAt: 2)
         let after = try draft.read(after: writes) { sqlite3_total_changes64($0.handle) }
-        #expect(after - before == (hasVirtualTable ? 2 : 0))
+        #expect(after - before == (writesVirtualTable ? 2 : 0))
         #expect(try draft.read(after: writes) { try $0.raw.run("SELECT count(*) FROM t") } == 2)
+    }
+
+    @Test(
+        "A failed write repeats the earlier ones only if a virtual table could differ from that in apply (C21)",
+        arguments: [
+            ("DELETE FROM u", "INSERT INTO t VALUES (1)", false),
+            ("CREATE TABLE v (a)", "INSERT INTO t VALUES (1)", false),
+            ("INSERT INTO f VALUES ('b')", "INSERT INTO t VALUES (1)", false),
+            ("INSERT INTO r VALUES (2, 0, 1)", "INSERT INTO t SELECT id FROM r", false),
+            ("DELETE FROM u", "INSERT INTO r VALUES (1, 0, 1)", true),
+            // The second run comes from the cache, and only its trigger names the virtual table.
+            ("INSERT INTO u VALUES (1)", "INSERT INTO u VALUES (1)", true),
+            ("CREATE VIRTUAL TABLE v USING fts5 (a)", "INSERT INTO t VALUES (1)", true),
+            ("ALTER TABLE r RENAME TO s", "INSERT INTO t VALUES (1)", true),
+            ("DROP TABLE r", "INSERT INTO t VALUES (1)", true),
+        ])
+    func failureBesideVirtualTables(earlier: String, failing: String, replays: Bool) throws {
+        let bench = try Bench(
+            """
+            CREATE TABLE t (a UNIQUE); CREATE TABLE u (a UNIQUE); CREATE VIRTUAL TABLE f USING fts5 (a);
+            CREATE VIRTUAL TABLE r USING rtree (id, x, y); INSERT INTO r VALUES (1, 0, 1);
+            CREATE TRIGGER x BEFORE INSERT ON u BEGIN INSERT INTO f VALUES ('a'); END
+            """)
+        let draft = bench.machine.draft
+        var writes = Draft.Writes(foreignKeys: nil)
+        writes.begin(base: try draft.commandCount(), availableBytes: .max)
+        func write(_ sql: String) throws { _ = try draft.write(SQLStatement(sql), with: .init(.init()), to: &writes) }
+        try write("INSERT INTO t VALUES (1)")
+        try write(earlier)
+        #expect(#expect(throws: SQLError.self) { try write(failing) }?.code == .constraint)
+        // Only a draft that was rolled back is idle.
+        #expect(draft.suspendIfIdle() == replays)
+        draft.resume()
+        try write("INSERT INTO f VALUES ('c')")
+        let index = "SELECT id, block FROM f_data ORDER BY id"
+        let drafted = try draft.read(after: writes) { try $0.query(SQLStatement(index), with: .init(.init())).rows }
+        _ = try draft.finish(writes)
+        try bench.apply(writes.command)
+        #expect(try bench.rows(SQLStatement(index)) == drafted)
     }
 
     @Test("A whole transaction is a command only if its queries are quick", arguments: [1000, 100_000])

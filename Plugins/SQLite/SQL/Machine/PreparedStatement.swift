@@ -14,6 +14,8 @@ final class PreparedStatement {
     private let parameters: [String?]
     /// Whether it calls `changes()`, and may have triggers or actions of foreign keys that set that count meanwhile.
     var readsNestedChanges = false
+    /// Whether it may change a virtual table, also through a trigger.
+    var changesVirtualTable = false
 
     init(_ handle: OpaquePointer) {
         self.handle = handle

@@ -97,6 +97,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     let raw: RawConnection
     /// The growth of the database since a draft has begun; nil on other connections.
     var growth: PeakGrowth?
+    /// The number of statements that have begun to run and may change a virtual table. A draft resets it.
+    var virtualTableChanges = 0
     /// The rules of the running call. Only a draft changes them, because it also runs queries.
     private var rules: StatementRules
     private let isDraft: Bool
@@ -208,11 +210,6 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         guard !knowsVirtualTables else { return }
         virtualTables = try VirtualTables(on: raw)
         knowsVirtualTables = true
-    }
-
-    func hasVirtualTables() throws -> Bool {
-        try loadVirtualTables()
-        return !virtualTables.isEmpty
     }
 
     func close() {
@@ -534,6 +531,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         guard tail - text <= outline.length else { throw SQLError(.invalid, "a semicolon is in the wrong place") }
         defer { text = tail }
         prepared.readsNestedChanges = call.findings.callsChanges && call.findings.writes > 1
+        prepared.changesVirtualTable = call.findings.changesVirtualTable
         let explains = sqlite3_stmt_isexplain(prepared.handle)
         if explains == 1 || explains == 2 && !rules.isQuery { throw SQLError(.notAllowed, StatementRules.explain) }
         // The authorizer has decided about a pragma. SQLite thinks that some write although they only read.
@@ -601,6 +599,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         }
         if let statement = found.frame {
             return try changeFrame { try $0.run(statement, on: rules.isQuery ? nil : raw) }
+        }
+        if prepared.changesVirtualTable {
+            virtualTableChanges += 1
         }
         if found.changesSchema, !rules.isQuery {
             indexCounts = nil

@@ -169,6 +169,8 @@ struct StatementRules {
         var createsVirtualTable = false
         var builtIndexes: Set<String> = []
         var dropsVirtualTable = false
+        /// Whether the statement, or one of its triggers, may write, create, rename or drop a virtual table.
+        var changesVirtualTable = false
         /// Whether the statement names the column of a virtual table that has the name of a virtual table.
         var namesTableColumn = false
         var selects = false
@@ -228,6 +230,7 @@ struct StatementRules {
             // and to shadow tables when a connection first uses a virtual table, and members do that at different
             // times.
             if names.first != "sqlite_master", !virtual.isShadow(names.first) { found.writes += 1 }
+            if virtual.contains(names.first) { found.changesVirtualTable = true }
             if action.code == SQLITE_DELETE, names.first == found.droppedTable { found.deletesFromDroppedTable += 1 }
             guard found.writes > 2500 else { return SQLITE_OK }
             return found.deny(.limit, Self.manyWrites)
@@ -246,6 +249,9 @@ struct StatementRules {
             if action.code == SQLITE_CREATE_VIEW { found.createsView = true }
             if action.code == SQLITE_DROP_VIEW { found.droppedView = names.first }
             if action.code == SQLITE_DROP_VTABLE { found.dropsVirtualTable = true }
+            if found.dropsVirtualTable || found.alteredTable.map(virtual.contains) == true {
+                found.changesVirtualTable = true
+            }
             if action.code == SQLITE_CREATE_INDEX || action.code == SQLITE_DROP_INDEX {
                 found.indexedTable = names.second
             }
@@ -274,6 +280,7 @@ struct StatementRules {
         case SQLITE_CREATE_VTABLE:
             found.changesSchema = true
             found.createsVirtualTable = true
+            found.changesVirtualTable = true
             if VirtualTables.modules.contains(names.second.lowercased()) { return SQLITE_OK }
             reason = "the module \(names.second) is not known to be the same on every member: use fts5 or rtree"
         default:

@@ -77,7 +77,8 @@ final class Draft: @unchecked Sendable {
         /// The number of those writes that have run. It exceeds theirs after `ROLLBACK TO`.
         var count = 0
         /// SQLite's savepoints, oldest first, each with the state before a write that follows a client's savepoint.
-        private var marks: [(count: Int, totals: SQLConnection.Totals, growth: PeakGrowth?)] = []
+        private var marks: [(count: Int, totals: SQLConnection.Totals, growth: PeakGrowth?, virtualTableChanges: Int)] =
+            []
 
         init(_ file: FileIntegrity, limits: SQLConnection.Limits) throws {
             try file.checkFiles()
@@ -100,7 +101,7 @@ final class Draft: @unchecked Sendable {
             }
             guard isNeeded(count), marks.last?.count != count else { return }
             try connection.raw.run("SAVEPOINT raft_client")
-            marks.append((count, totals, connection.growth))
+            marks.append((count, totals, connection.growth, connection.virtualTableChanges))
         }
 
         /// Undoes the writes that the client has rolled back. Returns false if the others must be replayed instead.
@@ -112,7 +113,9 @@ final class Draft: @unchecked Sendable {
             while let last = marks.last, last.count > target {
                 try releaseMark()
             }
-            guard let mark = marks.last, mark.count == target, try undo(to: "raft_client") else { return false }
+            guard let mark = marks.last, mark.count == target,
+                try undo(to: "raft_client", after: mark.virtualTableChanges)
+            else { return false }
             count = target
             totals = mark.totals
             connection.growth = mark.growth
@@ -121,15 +124,22 @@ final class Draft: @unchecked Sendable {
             return true
         }
 
-        /// Rolls back to a savepoint. Returns false if that does not suffice, because virtual tables may remember what
-        /// is undone, which `apply` would not see.
-        func undo(to savepoint: String) throws -> Bool {
-            guard try !connection.hasVirtualTables() else { return false }
+        /// Rolls back to a savepoint. Returns false if that does not suffice, because a virtual table would then differ
+        /// from that in `apply`, which never sees what is undone.
+        ///
+        /// A virtual table may remember an undone change. And after a change of the schema, the rollback reconnects it,
+        /// so that it forgets the changes that stay.
+        /// - Parameter virtualTableChanges: The connection's count of them at the savepoint.
+        func undo(to savepoint: String, after virtualTableChanges: Int) throws -> Bool {
+            guard connection.virtualTableChanges == virtualTableChanges,
+                virtualTableChanges == 0 || !connection.hasChangedSchema
+            else { return false }
             try connection.raw.run("ROLLBACK TO \(savepoint)")
-            guard connection.hasChangedSchema else { return true }
-            connection.clearSchemaCache()
-            try connection.raw.reloadSchema()
-            return try !connection.hasVirtualTables()
+            if connection.hasChangedSchema {
+                connection.clearSchemaCache()
+                try connection.raw.reloadSchema()
+            }
+            return true
         }
 
         /// Undoes the whole transaction.
@@ -137,6 +147,7 @@ final class Draft: @unchecked Sendable {
             writes = nil
             count = 0
             marks = []
+            connection.virtualTableChanges = 0
             writer.rollback()
             if connection.hasChangedSchema {
                 connection.clearSchemaCache()
@@ -283,6 +294,7 @@ final class Draft: @unchecked Sendable {
             let raw = open.connection.raw
             try open.updateSavepoints(for: writes)
             try raw.run("SAVEPOINT raft_statement")
+            let virtualTableChanges = open.connection.virtualTableChanges
             do {
                 let result = try open.connection.write(
                     statement, with: inputs, key: writes.transaction.key, &open.totals)
@@ -291,7 +303,9 @@ final class Draft: @unchecked Sendable {
                 return (result, open.totals.limitFactor)
             } catch let error as SQLError {
                 let wasRolledBack = !raw.isInTransaction
-                if try wasRolledBack || open.meter.isExceeded || !open.undo(to: "raft_statement") {
+                if try wasRolledBack || open.meter.isExceeded
+                    || !open.undo(to: "raft_statement", after: virtualTableChanges)
+                {
                     rollback()
                 } else {
                     try raw.run("RELEASE raft_statement")
