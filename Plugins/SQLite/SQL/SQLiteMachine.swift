@@ -172,13 +172,21 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         }
     }
 
-    /// Returns a heavy command with 16 times the budget of rows and bytes; nil if it changes the schema.
+    /// Returns a heavy command with 16 times the budget of rows and bytes.
+    ///
+    /// - Returns: Nil if it changes the schema, or has more inserts than that budget has entries. Every member would
+    ///   log and run it in vain.
     public static func enlargingBudget(of command: SQLBatch) -> SQLBatch? {
         let schemaVerbs = ["create", "alter", "drop", "analyze", "reindex"]
-        for statement in command.statements {
-            guard StatementOutline.allVerbs(in: statement.sql, satisfy: { !schemaVerbs.contains($0) }) else {
-                return nil
+        var entries = CommandBudget().enlarged.entries
+        func mayFit(_ verb: String) -> Bool {
+            if verb == "insert" || verb == "replace" {
+                entries -= 1
             }
+            return entries >= 0 && !schemaVerbs.contains(verb)
+        }
+        for statement in command.statements {
+            guard StatementOutline.allVerbs(in: statement.sql, satisfy: mayFit) else { return nil }
         }
         var enlarged = command
         enlarged.draft = .enlarged

@@ -72,6 +72,15 @@ struct HeavyCommandTests {
         #expect(SQLiteMachine.enlargingBudget(of: SQLBatch([SQLStatement("\(sql); DROP TABLE event")])) == nil)
     }
 
+    @Test("A command with more inserts than the large budget has entries does not try it", arguments: [8192, 8193])
+    func tooManyInserts(count: Int) {
+        let inserts = Array(repeating: "INSERT INTO t VALUES (1);", count: count)
+        let batch = SQLBatch(inserts.map { SQLStatement($0) })
+        let script = SQLBatch([SQLStatement("BEGIN;\(inserts.joined())COMMIT")])
+        #expect((SQLiteMachine.enlargingBudget(of: batch) != nil) == (count == 8192))
+        #expect((SQLiteMachine.enlargingBudget(of: script) != nil) == (count == 8192))
+    }
+
     @Test(
         "On a disk that is low on space, a command within the budget sorts in memory, with the same result (C21)",
         arguments: [

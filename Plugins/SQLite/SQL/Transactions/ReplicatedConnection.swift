@@ -151,15 +151,15 @@ public actor ReplicatedConnection {
     ///   fail.
     /// - Throws: ``SQLError``. After the code `outcomeUnknown`, the transaction must not be run again.
     public func execute(script statements: [String], as role: ClientRole = .operate) async throws(SQLError) -> Bool {
-        func isOfDump(_ sql: String) -> Bool {
-            (try? StatementKind(sql)) == .write
-                || StatementOutline.words(of: sql, atMost: 2) == ["pragma", "writable_schema"]
+        func isOfDump(_ sql: String, _ kind: StatementKind) -> Bool {
+            kind == .write || StatementOutline.words(of: sql, atMost: 2) == ["pragma", "writable_schema"]
         }
         return try await exclusively {
             // The statements of the frame share one result, which has only the sum of their changes.
             let command = [SQLStatement(statements.joined()), "SELECT changes()"]
-            guard isAutocommit, statements.dropFirst().dropLast().allSatisfy(isOfDump),
-                Self.isWritingTransaction(statements.map { SQLStatement($0) }),
+            guard isAutocommit, let kinds = try? statements.map({ try StatementKind($0) }),
+                Self.isWritingTransaction(kinds: kinds),
+                zip(statements.dropFirst().dropLast(), kinds.dropFirst()).allSatisfy(isOfDump),
                 role >= SQLiteMachine.traits(of: SQLBatch(command, time: 0)).role,
                 let last = try await proposeOrRestoreState(command)?.last
             else { return false }
@@ -174,7 +174,11 @@ public actor ReplicatedConnection {
     /// Returns whether statements are a transaction from `BEGIN` to `COMMIT` that writes. They are not compiled.
     public static func isWritingTransaction(_ statements: [SQLStatement]) -> Bool {
         guard let kinds = try? statements.map({ try StatementKind($0.sql) }) else { return false }
-        return [.begin(.deferred), .begin(.immediate)].contains(kinds.first) && kinds.last == .commit
+        return isWritingTransaction(kinds: kinds)
+    }
+
+    private static func isWritingTransaction(kinds: [StatementKind]) -> Bool {
+        [.begin(.deferred), .begin(.immediate)].contains(kinds.first) && kinds.last == .commit
             && kinds.contains(.write)
     }
 
