@@ -102,26 +102,26 @@ struct ReplyWriter {
         }
     }
 
-    fileprivate mutating func write(_ field: UInt64, item: KeyValueItem) {
-        write(field) {
-            $0.write(6, number: item.lease?.rawValue ?? 0)
-            $0.write(5, bytes: item.value)
-            $0.write(4, number: item.version)
-            $0.write(3, number: item.modRevision)
-            $0.write(2, number: item.createRevision)
-            $0.write(1, bytes: item.key)
-        }
+    fileprivate mutating func write(_ field: UInt64, item: KeyValueItem) { write(field) { $0.write(fieldsOf: item) } }
+
+    mutating func write(fieldsOf item: KeyValueItem) {
+        write(6, number: item.lease?.rawValue ?? 0)
+        write(5, bytes: item.value)
+        write(4, number: item.version)
+        write(3, number: item.modRevision)
+        write(2, number: item.createRevision)
+        write(1, bytes: item.key)
     }
 
     /// Writes the events of a reply to a watch.
     mutating func write(_ events: [KeyValueEvent]) {
-        for event in events.reversed() {
-            write(11) {
-                if let previous = event.previous { $0.write(3, item: previous) }
-                $0.write(2, item: event.item)
-                $0.write(1, number: event.kind == .put ? 0 : 1)
-            }
-        }
+        for event in events.reversed() { write(11) { $0.write(fieldsOf: event) } }
+    }
+
+    mutating func write(fieldsOf event: KeyValueEvent) {
+        if let previous = event.previous { write(3, item: previous) }
+        write(2, item: event.item)
+        write(1, number: event.kind == .put ? 0 : 1)
     }
 }
 

@@ -144,10 +144,15 @@ extension EtcdServer {
             hashWorker.finish(call) { [header = node.header] machine, _ in
                 let revision = request.revision > 0 ? request.revision : machine.revision
                 var digest = SHA256()
+                func add(_ fields: (inout ReplyWriter) -> Void) {
+                    ReplyWriter.encode(fields).withUnsafeReadableBytes { digest.update(bufferPointer: $0) }
+                }
                 var range: RangeRequest? = RangeRequest(.all, revision: revision)
                 while let request = range {
                     let page = try machine.range(request)
-                    for item in page.items { digest.update(data: try PBItem(item).serializedBytes() as [UInt8]) }
+                    add { writer in
+                        for item in page.items.reversed() { writer.write(fieldsOf: item) }
+                    }
                     range = request.next(after: page)
                 }
                 var next = machine.compactedRevision + 1
@@ -155,8 +160,10 @@ extension EtcdServer {
                     try QueryCancellation.check()
                     let page = try machine.events(
                         in: .all, from: next, withPrevious: false, cutAt: KeyValueLimits.pageBytes)
-                    for event in page.events where event.revision <= revision {
-                        digest.update(data: try PBEvent(event).serializedBytes() as [UInt8])
+                    add { writer in
+                        for event in page.events.reversed() where event.revision <= revision {
+                            writer.write(fieldsOf: event)
+                        }
                     }
                     next = page.next
                 }

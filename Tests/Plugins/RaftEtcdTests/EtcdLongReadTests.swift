@@ -53,6 +53,24 @@ struct EtcdLongReadTests {
         }
     }
 
+    @Test(
+        "HashKV has the same values in every release, also over several pages",
+        arguments: [(1, 3_820_012_610), (3, 846_634_617), (0, 734_303_140)] as [(Int64, UInt32)])
+    func hash(revision: Int64, expected: UInt32) throws {
+        try EmbeddedGateway.run { gateway, client in
+            try client.grant(7)
+            try client.put("a", "1")
+            try client.put("b")
+            try client.put("c", String(repeating: "v", count: 600_000), lease: 7)
+            try client.put("d", String(repeating: "w", count: 600_000))
+            try client.put("b", "2")
+            try client.call("KV/DeleteRange", PBDelete.with { $0.key = data("a") })
+            let stream = try client.open("Maintenance/HashKV", PBAtRevision.with { $0.revision = revision })
+            gateway.work(of: \.hashWorker)
+            #expect(try stream.replies(as: PBHashReply.self).map(\.hash) == [expected])
+        }
+    }
+
     @Test("A list releases the slot after each page, and keeps its view", arguments: [false, true])
     func pages(onAnotherThread: Bool) throws {
         try run { gateway, client in
