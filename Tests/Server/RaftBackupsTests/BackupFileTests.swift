@@ -199,7 +199,9 @@ struct BackupFileTests {
 
     @Test(
         "An incomplete file has no name, so that a killed process leaves nothing behind (Q1)",
-        .enabled(if: (try? BackupFile(unnamedIn: "/tmp")) != nil, "the file system has no files without names"),
+        .enabled(
+            if: (try? BackupFile(unnamedIn: "/tmp", for: "backup")) != nil, "the file system has no files without names"
+        ),
         arguments: [false, true])
     func unnamed(replacing: Bool) throws {
         #expect(mkdir(path, 0o700) == 0)
