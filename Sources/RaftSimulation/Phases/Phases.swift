@@ -26,6 +26,7 @@ package enum PhaseException: String, CaseIterable, Sendable {
     /// right. It cannot serve, and the rest of the core cannot get its vote (rule H4).
     case quarantinedCore
     /// A membership change has taken the quorum from the core, before a leader could know of the lasting faults.
+    /// A defect that crashes a state machine shows only at its next command.
     case lateChange
     /// The autopilot has counted on a member that had lost its data, before a leader could know of that (rule Q1).
     case hiddenLoss
@@ -69,6 +70,8 @@ final class Phases {
     private var hadCoreQuorum = false
     /// The voters of the configurations in effect, and the time at which they were first seen.
     private var voterSets: (sets: Set<[NodeID]>, since: Instant) = ([], .origin)
+    /// For the index of each node with a fatal defect, the last time at which no command had run into it.
+    private var defectHiddenUntil: [Int: Instant] = [:]
     /// The last time at which a member did not claim that the cluster is healthy.
     private var lastUnhealthy = Instant.origin
     /// The last time at which the cluster lacked nothing but a correct state.
@@ -346,6 +349,9 @@ final class Phases {
         if sets != voterSets.sets {
             voterSets = (sets, world.now)
         }
+        for node in nodes where node.defect?.isFatal == true && node.defect?.index == nil {
+            defectHiddenUntil[node.index] = world.now
+        }
     }
 
     /// Returns what the phase still waits for, with the rule that promises it; nil if there is nothing.
@@ -409,7 +415,7 @@ final class Phases {
         if hasLostData, !properties.isQuorum(of: membership, isCorrect) { return .lostQuorum }
         if !survivorsWithLatentFaults.isEmpty { return .latentFault }
         if !probes.allSatisfy(\.hasSucceeded), isCoreBehindQuarantine { return .quarantinedCore }
-        let isChangeEarly = voterSets.since < start + healthDeadline
+        let isChangeEarly = voterSets.since < start + healthDeadline || isQuorumLostByHiddenDefect
         if victims.isEmpty, hadCoreQuorum, !hasCoreQuorum, isChangeEarly { return .lateChange }
         // The others excuse only that the cluster is not writable. Calls must succeed all the same.
         guard !probes.isEmpty, probes.allSatisfy(\.hasSucceeded) else { return nil }
@@ -432,6 +438,15 @@ final class Phases {
         }
         return !configurations.allSatisfy { properties.isQuorum(of: $0, properties.isIntact) }
             && configurations.allSatisfy { properties.isQuorum(of: $0, wasCounted) }
+    }
+
+    /// Whether the quorum needs nodes that have crashed of a defect, which was still hidden when the voters changed.
+    private var isQuorumLostByHiddenDefect: Bool {
+        let others = nodes.filter { node in
+            guard !node.isUp, node.defect?.index != nil, let end = defectHiddenUntil[node.index] else { return true }
+            return end + healthDeadline <= voterSets.since
+        }
+        return !configurations.allSatisfy { isQuorum(others, of: $0) }
     }
 
     /// Whether the correct members need a snapshot, which none of those with the end of the log may send.

@@ -140,6 +140,49 @@ struct PhaseTests {
         }
     }
 
+    @Test(
+        "The loss of a promoted learner is excused only if its defect was hidden at the promotion (H8)", .slow,
+        arguments: [false, true])
+    func hiddenDefect(hasDefect: Bool) throws {
+        var options = ClusterOptions()
+        options.nodes = 2
+        options.learners = 1
+        options.lastingFaults = [.machineFailure]
+        options.raft.healthLimit = .seconds(3)
+        let cluster = try SimulatedCluster(options, seed: 1) { RegisterMachine() }
+        try cluster.run(for: 2 * second)
+        let core = cluster.core
+        let learner = core.nodes[1]
+        let leader = try #require(cluster.leader?.process)
+        let driver = try #require(leader.driver)
+        if hasDefect {
+            learner.defect = MachineDefect(isFatal: true)
+        }
+        core.world.after(4 * second) { [unowned core] in
+            core.change(ChangeRequest([.promote(learner.id)], expected: nil), on: leader, driver: driver)
+        }
+        core.world.after(8 * second) { [unowned cluster, command] in
+            if hasDefect {
+                cluster.write(command, at: leader) { _ in }
+            } else {
+                cluster.core.crash(learner)
+            }
+        }
+        // The phase's own writes would reveal the defect before the promotion.
+        core.write = { [unowned cluster, command] process, completion in
+            guard !learner.isUp else { return }
+            cluster.write(command, at: process, completion: completion)
+        }
+        let phases = Phases(of: cluster)
+        if hasDefect {
+            try phases.runLiveness()
+        } else {
+            let violation = #expect(throws: Violation.self) { try phases.runLiveness() }
+            #expect(violation?.property == "liveness")
+        }
+        #expect(core.counts[PhaseException.lateChange.rawValue] == (hasDefect ? 1 : nil))
+    }
+
     @Test("Each voter leads in phase 3, and one member that cannot write fails the run", .slow)
     func everyMember() throws {
         let working = try start(features: [])
