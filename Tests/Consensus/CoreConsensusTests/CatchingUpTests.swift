@@ -58,6 +58,33 @@ struct CatchingUpTests {
         #expect(leader.engine.membership.voters == [1, 2, 3, 4] && !leader.engine.membership.isJoint)
     }
 
+    @Test("A change whose learner is low on space says so, and the learner votes once it has space (H8, D15)")
+    func lowOnSpace() throws {
+        var leader = try Self.joining()
+        leader.updateCondition { $0.fitness.isLowOnSpace = true }
+        let limit = 20 * leader.engine.options.electionTimeout.upperBound + 3 * leader.engine.options.healthDeadline
+        let end = leader.now + 2 * limit
+        func report(isLowOnSpace: Bool) -> Effects {
+            let last = leader.engine.log.last.index
+            var reply = HeartbeatReply(
+                term: 2, attempt: leader.progress(of: 4).attempt, round: 1, hasMatch: true, accepted: last,
+                matched: last)
+            reply.fitness.serves = true
+            reply.fitness.isLowOnSpace = isLowOnSpace
+            var effects = leader.receive(.heartbeatReply(reply), from: 4)
+            effects += leader.receive(leader.matched(last, by: 4), from: 4)
+            return effects + leader.beat([2, 3])
+        }
+        var ended = Effects()
+        while ended.outcomes.isEmpty, leader.now < end, leader.engine.role == .leader {
+            ended = report(isLowOnSpace: true)
+        }
+        #expect(ended.outcomes.first?.unknown?.hasPrefix("node 4 has caught up, but is low on disk space") == true)
+        #expect(!leader.engine.membership.isVoter(4))
+        _ = report(isLowOnSpace: false)
+        #expect(leader.engine.membership.isVoter(4))
+    }
+
     /// Returns the number of steps after which a change gives up on a learner that has the log, but does not serve;
     /// nil if it still waits after 60, which take six times as long as it waits for a learner without progress.
     /// - Parameters:

@@ -200,7 +200,9 @@ struct EligibilityTests {
         #expect(leader.engine.membership.isVoter(3))
     }
 
-    @Test("A learner that is low on space is promoted only if no voter has more (H8, D15)", arguments: [false, true])
+    @Test(
+        "A learner that is low on space is not promoted, even if the voters are low too (H8, D15)",
+        arguments: [false, true])
     func lowOnSpace(areVotersLow: Bool) throws {
         var leader = try TestEngine.leader(1, Self.membership(.none, isLearner: true))
         leader.updateCondition { $0.fitness.isLowOnSpace = areVotersLow }
@@ -216,7 +218,7 @@ struct EligibilityTests {
             leader.receive(.heartbeatReply(reply), from: id)
         }
         leader.beat([])
-        #expect(leader.engine.membership.isVoter(3) == areVotersLow)
+        #expect(!leader.engine.membership.isVoter(3))
     }
 
     @Test("A change that leaves only a quarantined voter is rejected (H8)")
