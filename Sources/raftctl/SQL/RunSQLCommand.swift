@@ -84,7 +84,6 @@ extension RunSQLCommand {
             if readsScript, let line = error.line(in: statements[0].sql) {
                 failure.message = "line \(line) of \(file ?? "standard input"): \(failure.message)"
             }
-            if let advice = error.adviceOnHiddenCharacter(in: statements[0].sql) { failure.message += "; \(advice)" }
             throw failure
         }
         await client.close()
@@ -106,7 +105,10 @@ extension RunSQLCommand {
     private var readsScript: Bool { file != nil || words[0] == "-" }
 
     private func text() throws(Failure) -> String {
-        guard readsScript else { return words[0] }
+        guard readsScript else {
+            try SQLScript.check(words[0], of: "the statements")
+            return words[0]
+        }
         let script = try SQLScript(reading: file)
         if let notice = script.notice {
             StandardOutput.writeError("raftctl: \(notice)\n")

@@ -38,12 +38,7 @@ struct SQLScript {
         if terminated.isEmpty, lines[0].dropLast().contains(Self.carriageReturn) {
             throw Failure(.usage, "the lines of \(file.name) end in CR alone: save it with LF or CRLF")
         }
-        if let line = SQLStatement(file.text).lineWithHiddenSQL {
-            throw Failure(
-                .usage,
-                "line \(line) of \(file.name) has a comment that ends in CR alone, so SQLite would skip what follows: "
-                    + "save it with LF or CRLF")
-        }
+        try Self.check(file.text, of: file.name)
         guard !terminated.isEmpty, terminated.allSatisfy({ $0.last == Self.carriageReturn }) else {
             text = file.text
             notice = nil
@@ -52,6 +47,12 @@ struct SQLScript {
         let converted = terminated.map { $0.dropLast() } + lines.suffix(1)
         text = String(decoding: Array(converted.joined(separator: [Self.lineFeed])), as: UTF8.self)
         notice = "every line of \(file.name) ends in CRLF, which is read as LF, also within quotes"
+    }
+
+    /// Throws if SQLite would read a text otherwise than its author sees it.
+    static func check(_ text: String, of source: String) throws(Failure) {
+        guard let mistake = SQLStatement(text).hiddenMistake else { return }
+        throw Failure(.usage, "line \(mistake.line) of \(source) \(mistake.advice)")
     }
 }
 #endif

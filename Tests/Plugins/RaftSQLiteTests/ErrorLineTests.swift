@@ -34,16 +34,26 @@ struct ErrorLineTests {
     }
 
     @Test(
-        "An invisible character is named only in the failed statement, and outside quotes and comments",
+        "An invisible character or a fence outside quotes and comments is named with its line",
         arguments: [
-            (1, nil), (2, "line 3 has an invisible no-break space: replace it with an ordinary space"),
-            (3, "line 4 has an invisible zero width space: remove it"), (4, nil),
-        ] as [(Int, String?)])
-    func hiddenCharacter(statement: Int, advice: String?) {
-        let script = "SELECT '\u{A0}' /*\u{A0}*/;\nSELECT *\nFROM\u{A0}t;\n\u{200B}SELECT 1; SELECT é;"
-        var error = SQLError(.invalid, "wrong")
-        error.statement = statement
-        #expect(error.adviceOnHiddenCharacter(in: script) == advice)
+            ("CREATE TABLE t(\nid\u{A0}INTEGER);", 2, "has an invisible no-break space: replace it"),
+            ("SELECT 'é';\n\n\u{200B}SELECT 1;", 3, "has an invisible zero width space: remove it"),
+            ("```sql\nSELECT 1;\n```\n", 1, "has a fence of Markdown"),
+        ])
+    func hiddenMistake(script: String, line: Int, advice: String) throws {
+        let mistake = try #require(SQLStatement(script).hiddenMistake)
+        #expect(mistake.line == line)
+        #expect(mistake.advice.hasPrefix(advice))
+    }
+
+    @Test(
+        "Such a character is no mistake in quotes or a comment, and neither is a joiner or a byte order mark",
+        arguments: [
+            "SELECT '\u{A0}', \"a\u{A0}b\", `a\u{A0}b`, '```' /*\u{A0}*/; --\u{A0}", "SELECT é, a\u{200C}b;",
+            "SELECT 1;\n\u{FEFF}SELECT 2;",
+        ])
+    func noMistake(script: String) {
+        #expect(SQLStatement(script).hiddenMistake?.line == nil)
     }
 }
 #endif

@@ -25,7 +25,9 @@ extension RealProcesses {
             #expect(refused.code == 4 && refused.complains(of: "statement 2", "sqlite_source_id()"))
             let first = try await sql("-", input: "-- again\nINSERT INTO t VALUES ('a', 1);\nSELECT 1;\n")
             #expect(first.complains(of: "line 2 of standard input: UNIQUE constraint failed"), "\(first.error)")
-            #expect(try await sql("SELECT\u{A0}1").complains(of: "line 1 has an invisible no-break space"))
+            let pasted = try await sql("CREATE TABLE n(id\u{A0}INTEGER)")
+            #expect(pasted.complains(of: "line 1 of the statements has an invisible no-break space"))
+            #expect(try await sql("SELECT 1; -- c\rDELETE FROM t").complains(of: "ends in CR alone"))
 
             let last = try await cluster.wait(for: 1).lastIndex
             #expect(try await sql("SELECT * FROM t").output == "name  v\na     007\nb     x'00ff'\nc     2.5\n")

@@ -10,22 +10,6 @@ extension SQLError {
         return StatementOutline.firstResult(in: script) { $0.statement == failed ? $0.line : nil }
     }
 
-    /// Returns advice if an invalid statement has an invisible character outside quotes and comments; otherwise nil.
-    ///
-    /// Text from a web page has no-break spaces. SQLite takes each character beyond ASCII for a part of a name.
-    /// - Parameter script: The only text of the command or the query.
-    public func adviceOnHiddenCharacter(in script: String) -> String? {
-        guard code == .invalid, let failed = failedStatement else { return nil }
-        return StatementOutline.firstResult(in: script) { lexeme -> String? in
-            guard lexeme.statement == failed, !"'\"`[".utf8.contains(lexeme.bytes[0]) else { return nil }
-            let hidden = String(decoding: lexeme.bytes, as: UTF8.self).unicodeScalars.lazy.map(\.properties)
-                .first { $0.isWhitespace || $0.generalCategory == .format }
-            guard let hidden else { return nil }
-            return "line \(lexeme.line) has an invisible \(hidden.name?.lowercased() ?? "character"): "
-                + (hidden.isWhitespace ? "replace it with an ordinary space" : "remove it")
-        }
-    }
-
     /// The number of the failed statement of a text, also if it is the first, for which ``statement`` is nil.
     private var failedStatement: Int? {
         if let statement { return statement }
@@ -37,20 +21,36 @@ extension SQLError {
 }
 
 extension SQLStatement {
-    /// The first line with a `--` comment that hides SQL behind a carriage return, from 1; nil if there is none.
+    /// The first place that SQLite would read otherwise than an editor shows it, with advice; nil if there is none.
     ///
-    /// An editor shows a new line after a CR, but SQLite ends the comment only at LF, and silently skips that SQL.
-    public var lineWithHiddenSQL: Int? {
-        let carriageReturn = UInt8(ascii: "\r")
-        guard sql.utf8.contains(carriageReturn) else { return nil }
-        return StatementOutline.firstResult(in: sql) { lexeme -> Int? in
-            guard lexeme.bytes.starts(with: "--".utf8) else { return nil }
-            let hidesSQL = lexeme.bytes.split(separator: carriageReturn).contains { line in
+    /// Such a statement may succeed with another effect, so check a text that a person has saved before you send it.
+    public var hiddenMistake: (line: Int, advice: String)? {
+        guard sql.utf8.contains(where: { $0 >= 0x80 || "\r`".utf8.contains($0) }) else { return nil }
+        return StatementOutline.firstResult(in: sql) { lexeme in lexeme.hiddenMistake.map { (lexeme.line, $0) } }
+    }
+}
+
+extension StatementOutline.Lexeme {
+    fileprivate var hiddenMistake: String? {
+        if bytes.starts(with: "--".utf8) {
+            // An editor shows a new line after a CR, but SQLite ends the comment only at LF.
+            let hidesSQL = bytes.split(separator: UInt8(ascii: "\r")).contains { line in
                 let text = line.drop(while: " \t".utf8.contains)
                 return !text.isEmpty && !text.starts(with: "--".utf8)
             }
-            return hidesSQL ? lexeme.line : nil
+            guard hidesSQL else { return nil }
+            return "has a comment that ends in CR alone, so SQLite would skip what follows: save it with LF or CRLF"
         }
+        if bytes.starts(with: "```".utf8) { return "has a fence of Markdown: keep only the text between the fences" }
+        guard statement != nil, !"'\"`[".utf8.contains(bytes[0]), bytes.contains(where: { $0 >= 0x80 }) else {
+            return nil
+        }
+        // SQLite takes each character beyond ASCII for a part of a name. Joiners belong to the words of some scripts.
+        let hidden = String(decoding: bytes, as: UTF8.self).unicodeScalars.lazy.map(\.properties)
+            .first { $0.isWhitespace || $0.generalCategory == .format && !$0.isJoinControl }
+        guard let hidden else { return nil }
+        let repair = hidden.isWhitespace ? "replace it with an ordinary space" : "remove it"
+        return "has an invisible \(hidden.name?.lowercased() ?? "character"): \(repair), or quote a name that needs it"
     }
 }
 #endif
