@@ -26,7 +26,8 @@ struct ErrorLineTests {
     @Test(
         "An error that may be of the whole command is not blamed on its first statement",
         arguments: [
-            Frame.unpaired, SQLError(.constraint, "FOREIGN KEY constraint failed"), SQLError(busy: "no leader"),
+            SQLError(.notAllowed, "BEGIN and COMMIT must come in pairs"),
+            SQLError(.constraint, "FOREIGN KEY constraint failed"), SQLError(busy: "no leader"),
             SQLError(.limit, "the result is too large"),
         ])
     func wholeCommand(error: SQLError) {

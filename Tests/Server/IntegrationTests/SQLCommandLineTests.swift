@@ -23,8 +23,8 @@ extension RealProcesses {
 
             let refused = try await sql("-", input: "DELETE FROM t; SELECT sqlite_source_id()")
             #expect(refused.code == 4 && refused.complains(of: "statement 2", "sqlite_source_id()"))
-            let first = try await sql("-", input: "-- again\nINSERT INTO t VALUES ('a', 1);\nSELECT 1;\n")
-            #expect(first.complains(of: "line 2 of standard input: UNIQUE constraint failed"), "\(first.error)")
+            let first = try await sql("-", input: "-- again\nSELECT ,;\nSELECT 1;\n")
+            #expect(first.complains(of: "line 2 of standard input", "syntax error"), "\(first.error)")
             let pasted = try await sql("CREATE TABLE n(id\u{A0}INTEGER)")
             #expect(pasted.complains(of: "line 1 of the statements has an invisible no-break space"))
             #expect(try await sql("SELECT 1; -- c\rDELETE FROM t").complains(of: "ends in CR alone"))

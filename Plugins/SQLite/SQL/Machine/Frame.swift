@@ -109,7 +109,7 @@ struct Frame {
         throw SQLError(.constraint, foreignKeys == nil ? "\(reason); \(cause)" : reason)
     }
 
-    static var unpaired: SQLError {
+    private static var unpaired: SQLError {
         SQLError(.notAllowed, "each call is one transaction: BEGIN and COMMIT must come in pairs within it")
     }
 }

@@ -6,17 +6,10 @@ extension SQLError {
     /// Returns the line in which the failed statement of a script begins, from 1; nil if that is not known.
     /// - Parameter script: The only text of the command or the query.
     public func line(in script: String) -> Int? {
-        guard let failed = failedStatement else { return nil }
+        // The first statement has no number in an error. Neither have the checks at the end of a command, such as those
+        // of deferred foreign keys, so only invalid SQL is known to be in that statement.
+        guard let failed = statement ?? (code == .invalid ? 1 : nil) else { return nil }
         return StatementOutline.firstResult(in: script) { $0.statement == failed ? $0.line : nil }
-    }
-
-    /// The number of the failed statement of a text, also if it is the first, for which ``statement`` is nil.
-    private var failedStatement: Int? {
-        if let statement { return statement }
-        // The checks at the end of a command have no number either. SQLite gives all violations of foreign keys these
-        // words, and no code tells whether one was deferred.
-        let mayBeOfEnd = self == Frame.unpaired || message.hasPrefix("FOREIGN KEY constraint failed")
-        return [.invalid, .constraint, .notAllowed].contains(code) && !mayBeOfEnd ? 1 : nil
     }
 }
 
