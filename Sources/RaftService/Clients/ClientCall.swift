@@ -28,7 +28,7 @@ final class ClientCall: @unchecked Sendable {
     /// The request, if this node may relay it to the leader.
     private let relayable: ClientRequest?
     /// The client in whose share the request opens a session.
-    var opener: SessionOpenings.Client?
+    @exclusivity(unchecked) var opener: SessionOpenings.Client?
     /// The share of `ClientLimits.slowCommandTime` that the request uses; nil unless it is a slow command in the log.
     @exclusivity(unchecked) var slowTime: Duration?
 
@@ -82,7 +82,8 @@ final class ClientCall: @unchecked Sendable {
         guard relayable != nil, error.isRedirect, let leader = error.leader else { return answer(.error(error)) }
         connection.hub.outbox.run { [self] in
             let start = { [self] in if !relay(to: leader) { answer(.error(error)) } }
-            if relayable?.isQuery == true { connection.relayQuery(id, start) } else { start() }
+            guard relayable?.isQuery == true else { return start() }
+            connection.relay(RelayedQueries.Query(id: id, start: start))
         }
     }
 
@@ -129,7 +130,7 @@ final class ClientCall: @unchecked Sendable {
             isAnswered = true
             if case .bytes(let bytes) = response { answerIfCapacity(bytes) } else { answer(response) }
         }
-        if !isAnswered { connection.onCancel(of: self, cancel) }
+        if !isAnswered { connection.cancellations.add(self, cancel) }
         return true
     }
 

@@ -8,6 +8,9 @@ import RaftTransportUnix
 
 /// The state that the client connections of a node share. Used on its event loop.
 final class ClientConnections {
+    /// The most that a connection reads from its socket at once, in bytes.
+    static let maximumReadBytes = 32 << 10
+
     let service: any ClientService
     /// The listener, which has the list of connections.
     let listener: Listener
@@ -101,7 +104,7 @@ final class ClientConnections {
     /// Serves a connection of the listener.
     func accepted(_ connection: Listener.Connection) throws {
         // Each connection keeps a buffer as large as its largest read.
-        let allocator = AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: 32 << 10)
+        let allocator = AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: Self.maximumReadBytes)
         connection.channel.setOption(.recvAllocator, value: allocator).whenFailure { _ in }
         try connection.channel.pipeline.syncOperations.addHandler(ServerConnection(connection, hub: self))
     }

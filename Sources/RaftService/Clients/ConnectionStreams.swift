@@ -166,9 +166,9 @@ final class ConnectionStreams {
             return unsent.hasFairCapacity ? retry() : planCheck()
         }
         let sent = RemoteStreamPart(stream: number, answer: part.answer, next: part.next)
-        guard sent.estimatedSize <= connection.peerMaximumLength else {
-            let message =
-                "a part of the stream is larger than the \(connection.peerMaximumLength) bytes that this client accepts"
+        let limit = connection.answers.maximumFrameLength
+        guard sent.estimatedSize <= limit else {
+            let message = "a part of the stream is larger than the \(limit) bytes that this client accepts"
             return close(number, with: RaftError(.tooLarge, message))
         }
         entries[number]?.cursor = part.next

@@ -1,4 +1,3 @@
-import DequeModule
 import NIOCore
 import RaftClient
 import RaftCore
@@ -7,34 +6,25 @@ import RaftNetwork
 import RaftTransportUnix
 import Synchronization
 
-/// The node's end of one client connection: reads the hello and requests, and writes answers. Used on its event loop.
+/// The node's end of one client connection: decides when to read, write and close. Used on its event loop.
 ///
-/// All requests of one read are passed on before anything is written, so that the driver can put them in one batch.
-/// Answers are collected and written once per tick of the loop.
+/// `RequestRouter` passes the requests on, and `AnswerBuffer` collects their answers. All requests of one read are
+/// passed on before anything is written, so that the driver can put them in one batch. Answers are written once per
+/// tick of the loop.
+///
+/// The driver shares the event loop, and memory is bounded, so a connection often has to stop in the middle of its
+/// input: see `isPaused`. It then neither decodes nor reads, and the kernel passes the backpressure on to the client.
+/// Whatever lifts a pause must lead to `flush` or `runTimeSlice`, because only those resume the connection.
 ///
 /// Timers hold the connection until they fire or it has closed. A weak reference would make each later retain slower.
 final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
 
-    private enum Phase {
-        case handshake
-        /// The client's hello has arrived. The node's hello waits for the node's status.
-        case answering
-        case open
-        /// The last frame is being sent. Further input is ignored.
-        case leaving
-        case ended
-    }
-
-    /// The steps by which a connection closes after its certificates were replaced.
-    private enum Retirement {
-        case notBegun
-        /// The connection closes as soon as no answer is pending.
-        case waitingForIdle
-        /// Further requests are not read either, so that all answers are sent soon.
-        case notReading
-    }
+    /// The number of used slots from which a connection leaves the last of the node's capacity to other ones.
+    private static let busySlots = 64
+    /// The size above which the encoding of an answer counts against the time slice.
+    private static let largeAnswerBytes = 4096
 
     let connection: Listener.Connection
     /// The owner of the client's certificate, or the member that relays. Nil for a client without TLS.
@@ -44,38 +34,35 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// Whether the client is another member, which relays the requests of its own clients (rule W11).
     let isFromMember: Bool
     let hub: ClientConnections
+    let unread: UnreadAnswers
+    let answers: AnswerBuffer
+    let cancellations: RequestCancellations
+    /// Nil once the connection is closed.
     private var context: ChannelHandlerContext?
 
     // Each request uses the variables below. Exclusivity needs no check at run time: only the event loop uses them, and
     // nothing that changes one of them calls this object.
 
-    @exclusivity(unchecked) private var phase = Phase.handshake
+    @exclusivity(unchecked) private var state = ConnectionState.awaitingHello(.notBegun)
     @exclusivity(unchecked) private var decoder = ClientFrameDecoder()
-    @exclusivity(unchecked) private var outbound = ByteBuffer()
+    /// Whether `hub` will call `flush` at the end of this tick.
     @exclusivity(unchecked) private var isDirty = false
-    /// The number of bytes in `outbound` that are answers.
-    @exclusivity(unchecked) private var answerBytes = 0
-    /// The number of slots that unanswered requests use.
-    @exclusivity(unchecked) var inFlight = 0
+    /// The sum of the slots of all unanswered requests.
+    @exclusivity(unchecked) private var inFlight = 0
     /// Whether a command is being decoded, or waits in `SlowCommands`. Later requests must not overtake it.
     @exclusivity(unchecked) private var hasWaitingCommand = false
-    /// Whether the connection has work for which `RequestScheduler` had no time.
+    /// Whether the connection is in the queue of `RequestScheduler`, with work for which there was no time.
     @exclusivity(unchecked) private var isWaitingForTimeSlice = false
-    /// The answers for whose encoding there was no time. Their sizes count as unread.
-    @exclusivity(unchecked) private var waitingAnswers: Deque<(response: ClientResponse, id: UInt64, size: Int)> = []
-    /// The queries that this node relays, and the functions that relay further ones.
-    @exclusivity(unchecked) private var relayedQueries: [UInt64] = []
-    private var queriesToRelay: Deque<(id: UInt64, start: () -> Void)> = []
+    @exclusivity(unchecked) private var relayedQueries = RelayedQueries()
     /// Whether requests that need the leader are relayed to it.
     @exclusivity(unchecked) private(set) var allowsRelay = false
-    /// The unanswered requests that can be cancelled, by their numbers.
-    @exclusivity(unchecked) private var cancellations: [UInt64: (call: ClientCall, cancel: () -> Void)] = [:]
     /// Whether a member relays requests here that may run for any time. Their cancellations must not wait behind
     /// backpressure, so the connection is read even while it is full, and rejects further requests (rule W11).
     @exclusivity(unchecked) var relaysLongRequests = false
     /// Nil until the client asks for a stream.
     @exclusivity(unchecked) private(set) var streams: ConnectionStreams?
 
+    /// Whether the channel has asked for a read during a pause.
     private var isReadWanted = false
     /// The client at the other end.
     private(set) var client = SessionOpenings.Client.unknown
@@ -83,15 +70,11 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private(set) lazy var audit = hub.audit.forClient(of: connection)
     /// Whether the audit log says that the client reads entries. An archiver does so several times a second.
     let hasReadEntries = Atomic(false)
-    let unread: UnreadAnswers
     /// The queue for the steps that open and close this connection.
     private let lifecycle: ConnectionScheduler.Queue
+    /// The time limit of the states `awaitingHello` and `leaving`.
     private var deadline: ConnectionScheduler.Timer?
-    private var memberCheck: Scheduled<Void>?
-    private var retirement = Retirement.notBegun
     private var retirementTimer: ConnectionScheduler.Timer?
-    /// The greatest frame length that this client accepts.
-    private(set) var peerMaximumLength = ClientProtocol.maximumHandshakeLength
 
     init(_ connection: Listener.Connection, hub: ClientConnections, isFromMember: Bool = false) {
         self.connection = connection
@@ -101,6 +84,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         role = connection.owner?.role ?? .operate
         lifecycle = ConnectionScheduler.Queue(of: connection.channel)
         unread = UnreadAnswers(limit: hub.limits.pausingUnsentBytes, all: hub.unread)
+        answers = AnswerBuffer(unread: unread, of: hub.unread)
+        cancellations = RequestCancellations(owner: connection.owner, hub: hub)
     }
 
     // MARK: Channel events
@@ -120,12 +105,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        switch phase {
-        case .leaving, .ended: return
-        case .handshake, .answering, .open:
-            decoder.append(unwrapInboundIn(data))
-            process()
-        }
+        guard !state.isClosing else { return }
+        decoder.append(unwrapInboundIn(data))
+        process()
     }
 
     /// The channel asks for more bytes after each read. If this does not pass the call on, the bytes stay in the
@@ -156,24 +138,28 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     // MARK: Requests
 
+    /// Whether the connection handles no further input at present.
     private var isPaused: Bool {
-        switch phase {
-        case .handshake, .leaving, .ended: false
-        case .answering: true
+        switch state {
+        case .awaitingHello, .leaving, .closed: false
+        case .awaitingStatus: true
         case .open:
             isFull && !relaysLongRequests || isWaitingForTimeSlice || hasWaitingCommand
-                || outbound.readableBytes > hub.limits.pausingUnsentBytes
+                || answers.encodedBytes > hub.limits.pausingUnsentBytes
         }
     }
 
     /// Whether the connection takes no further request.
-    var isFull: Bool { retirement == .notReading || inFlight >= hub.limits.maximumInFlight }
+    private var isFull: Bool {
+        if case .open(.notReading) = state { return true }
+        return inFlight >= hub.limits.maximumInFlight
+    }
 
     /// Whether the client can get answers.
-    var isOpen: Bool { phase == .open }
+    var isOpen: Bool { state.isOpen }
 
     /// Whether the client has answers to read, and does not wait for this node to encode further ones.
-    var hasAnswersToRead: Bool { !unread.isEmpty && waitingAnswers.isEmpty }
+    var hasAnswersToRead: Bool { !unread.isEmpty && !answers.hasPostponed }
 
     var isReading: Bool { !isPaused }
 
@@ -190,21 +176,18 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         if !waits { markDirty() }
     }
 
-    /// Calls `start` when this connection has few relayed queries. The leader does not know which client to schedule
-    /// next.
-    func relayQuery(_ id: UInt64, _ start: @escaping () -> Void) {
-        guard isOpen else { return start() }
-        guard relayedQueries.count < hub.limits.maximumRelayedQueries else { return queriesToRelay.append((id, start)) }
-        relayedQueries.append(id)
-        start()
+    /// Starts a query when this connection has few relayed ones.
+    func relay(_ query: RelayedQueries.Query) {
+        guard !isOpen || relayedQueries.admit(query, limit: hub.limits.maximumRelayedQueries) else { return }
+        query.start()
     }
 
     /// Goes on with the work for which there was no time.
     func runTimeSlice() {
         isWaitingForTimeSlice = false
-        if case .ended = phase { return closeStreams(atMost: RequestScheduler.stepsPerTimeSlice) }
-        while let (response, id, size) = waitingAnswers.popFirst() {
-            encode(response, id: id, size: size)
+        if case .closed = state { return closeStreams(atMost: RequestScheduler.stepsPerTimeSlice) }
+        while let answer = answers.popPostponed() {
+            send(answer.response, id: answer.id, size: answer.size)
             if !hub.scheduler.hasTime() { return waitForTimeSlice() }
         }
         guard isOpen else { return }
@@ -213,7 +196,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     private func waitForTimeSlice() {
-        if !exchange(&isWaitingForTimeSlice, with: true) { hub.scheduler.wait(self) }
+        guard !isWaitingForTimeSlice else { return }
+        isWaitingForTimeSlice = true
+        hub.scheduler.wait(self)
     }
 
     private func process() {
@@ -234,41 +219,55 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
                 }
                 switch message {
                 case .request(let id, let request):
-                    guard case .open = phase else { throw Goodbye(.format, "unexpected request before the handshake") }
+                    guard isOpen else { throw Goodbye(.format, "unexpected request before the handshake") }
                     handle(request, id, bytes: held - decoder.heldBytes)
                     if !hub.scheduler.hasTime() || handled == steps, decoder.heldBytes > 0 { waitForTimeSlice() }
-                case .hello(let hello):
-                    guard case .handshake = phase else { throw Goodbye(.format, "unexpected second handshake") }
-                    try answer(hello)
+                case .hello(let hello): try answer(hello)
                 }
             }
         } catch {
-            if decoder.foreignProtocol == .tls {
-                return reject(Goodbye(.format, "it uses TLS, but this address is in clear text"))
-            }
-            if decoder.foreignProtocol == .httpRequest {
-                let advice = "send probes to metrics.listen, and requests to a gateway"
-                return reject(Goodbye(.format, "it sends HTTP to the port for raftctl and Swift clients: \(advice)"))
-            }
-            return reject(error as? Goodbye ?? Goodbye(.format, "\(error)"))
+            return reject(goodbye(for: error))
         }
         decoder.freeDecodedBytes()
         // A paused connection holds the frames of one read, and the client cannot change that.
-        let isExcused = isPaused && decoder.heldBytes <= 32 << 10
+        let isExcused = isPaused && decoder.heldBytes <= ClientConnections.maximumReadBytes
         hub.unfinished.update(self, bytes: isExcused ? 0 : decoder.heldBytes, isNew: handled > 0)
     }
 
+    /// Returns the goodbye for input that cannot be decoded, or is not accepted.
+    private func goodbye(for error: any Error) -> Goodbye {
+        if decoder.foreignProtocol == .tls { return Goodbye(.format, "it uses TLS, but this address is in clear text") }
+        if decoder.foreignProtocol == .httpRequest {
+            let advice = "send probes to metrics.listen, and requests to a gateway"
+            return Goodbye(.format, "it sends HTTP to the port for raftctl and Swift clients: \(advice)")
+        }
+        return error as? Goodbye ?? Goodbye(.format, "\(error)")
+    }
+
+    /// Counts a request until `respond` gets its answer, and passes it on.
+    /// - Parameter bytes: The size of the request's frame.
+    private func handle(_ request: ClientRequest, _ id: UInt64, bytes: Int) {
+        let call = ClientCall(request, id: id, bytes: bytes, on: self)
+        hub.countRequest(call.bytes, isRead: call.isRead)
+        let hasCapacity = !isFull && hub.hasCapacityForRequests(isRead: call.isRead, isBusy: inFlight >= Self.busySlots)
+        inFlight += call.slots
+        RequestRouter(of: self).route(request, call, hasCapacity: hasCapacity)
+    }
+
+    // MARK: The handshake
+
     private func answer(_ hello: ClientHello) throws(Goodbye) {
+        let next = try state.afterHello()
         try hub.admit(self, hello)
         deadline?.cancel()
         deadline = nil
-        phase = .answering
+        state = next
         if !isFromMember {
             HandshakeThrottle.complete(.hello, on: connection.channel)
             // Otherwise SwiftNIO closes the socket as soon as the client does. See `closeAfterClient`.
             try? connection.channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
         }
-        peerMaximumLength = hello.maximumFrameLength
+        answers.maximumFrameLength = hello.maximumFrameLength
         // A request is relayed once, so that it cannot go round while members disagree about the leader.
         allowsRelay = !hello.isDirect && !isFromMember
         decoder.maximumLength = hub.limits.maximumFrameBytes
@@ -277,42 +276,15 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     private func open(_ status: RaftStatus) {
-        guard case .answering = phase else { return }
-        phase = .open
+        guard let next = state.afterStatus() else { return }
+        state = next
         hub.handshakeCompleted(self)
         var hello = ServerHello(
             maximumFrameLength: hub.limits.maximumFrameBytes, clusterName: status.clusterName,
             machine: hub.service.machineName, node: status.member.id, cluster: status.cluster)
         hello.mayCrashAtQueries = status.library != nil
-        ClientFrameEncoder.append(hello, to: &outbound)
+        answers.append(hello)
         markDirty()
-    }
-
-    // MARK: Cancellation
-
-    /// Has `cancel` called if the client cancels an unanswered call, disconnects, or loses its rights (rule N3).
-    func onCancel(of call: ClientCall, _ cancel: @escaping () -> Void) {
-        let former = cancellations.updateValue((call, cancel), forKey: call.id)
-        // Otherwise a client could make a request outlive its connection, by using its number again.
-        if let former, former.call !== call { former.cancel() }
-        scheduleMemberCheck()
-    }
-
-    func cancelRequest(_ id: UInt64) { cancellations.removeValue(forKey: id)?.cancel() }
-
-    private func cancelRequests() {
-        for request in exchange(&cancellations, with: [:]).values { request.cancel() }
-    }
-
-    /// Cancels the requests of a member soon after its removal, even if it sends no further one.
-    ///
-    /// The connection stays open, because it may wait for the answer to that very removal.
-    private func scheduleMemberCheck() {
-        guard memberCheck == nil, !cancellations.isEmpty, let owner, owner.member != nil else { return }
-        memberCheck = hub.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [self] in
-            memberCheck = nil
-            if hub.rejection(owner) == nil { scheduleMemberCheck() } else { cancelRequests() }
-        }
     }
 
     // MARK: Answers
@@ -322,66 +294,34 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         inFlight -= call.slots
         hub.countRequest(-call.bytes, isRead: call.isRead)
         if let time = call.slowTime { hub.slowCommands.end(time) }
-        if !cancellations.isEmpty, cancellations[call.id]?.call === call { cancellations[call.id] = nil }
-        if !relayedQueries.isEmpty { relayedQueries.removeAll { $0 == call.id } }
+        cancellations.remove(call)
+        relayedQueries.complete(call.id)
+        if let opener = call.opener { hub.openings.end(response.session, of: opener) }
         var response = response
-        if case .output(let bytes, _) = response.kind, bytes.count > 1024, !hub.unread.hasCapacityForOutputs {
-            let message = "the command was applied, but its output was dropped: clients have too many unread answers"
-            response = ClientResponse(.error(RaftError(.outputLost, message)))
-        }
-        let size: Int
-        switch response.kind {
-        // These bytes were counted when they were made.
-        case .bytes(let bytes): size = bytes.count
-        case .output(let bytes, _), .reply(let bytes):
-            size = bytes.count
-            unread.add(size)
-        default:
-            size = 0
-            if let opener = call.opener { hub.openings.end(response.session, of: opener) }
-        }
-        guard case .open = phase else { return unread.remove(size) }
+        let size = answers.count(&response)
+        guard isOpen else { return unread.remove(size) }
         // A thousand clients may get a megabyte each in one tick. Small answers are not worth a look at the clock.
-        let isLarge = size > 4096
-        if size > 0 && !waitingAnswers.isEmpty || isLarge && !hub.scheduler.begin() {
-            waitingAnswers.append((response, call.id, size))
+        let isLarge = size > Self.largeAnswerBytes
+        if size > 0 && answers.hasPostponed || isLarge && !hub.scheduler.begin() {
+            answers.postpone(AnswerBuffer.Answer(response: response, id: call.id, size: size))
             return waitForTimeSlice()
         }
-        encode(response, id: call.id, size: size)
+        send(response, id: call.id, size: size)
         if isLarge { _ = hub.scheduler.hasTime() }
     }
 
+    /// Adds an answer to the next write, or closes the connection if its client is too far behind.
     @inline(__always)
-    private func encode(_ response: ClientResponse, id: UInt64, size: Int) {
-        answerBytes += size
-        let before = outbound.writerIndex
-        ClientFrameEncoder.append(response, id: id, to: &outbound)
-        // The size of an answer is known only after encoding. If it is too large for this client, it is removed again.
-        if outbound.writerIndex - before - 4 > peerMaximumLength {
-            outbound.moveWriterIndex(to: before)
-            ClientFrameEncoder.append(ClientResponse(.error(shortened(response))), id: id, to: &outbound)
-        }
+    private func send(_ response: ClientResponse, id: UInt64, size: Int) {
+        answers.append(response, id: id, size: size)
         // The state machine may answer thousands of commands in a row before this tick ends.
-        if outbound.readableBytes > hub.limits.pausingUnsentBytes { write() }
+        if answers.encodedBytes > hub.limits.pausingUnsentBytes { write() }
         if size > 0, !hub.unread.hasCapacity { hub.checkReaders() }
-        let left = outbound.readableBytes
+        let left = answers.encodedBytes
         if left > hub.limits.maximumUnsentBytes || left > hub.limits.pausingUnsentBytes && !hub.unread.hasCapacity {
             return reject(Goodbye(.overloaded, "the client does not read its answers"))
         }
         markDirty()
-    }
-
-    /// Returns the error that a client gets if the response is larger than it accepts.
-    private func shortened(_ response: ClientResponse) -> RaftError {
-        guard case .error(let error) = response.kind else {
-            let message = "the answer is larger than the \(peerMaximumLength) bytes that this client accepts"
-            if case .output = response.kind { return RaftError(.outputLost, "the command was applied, but \(message)") }
-            return RaftError(.tooLarge, message, outcome: .committed)
-        }
-        // This length fits into the smallest limit that a client may have.
-        var short = RaftError(error.code, String(error.message.prefix(200)), outcome: error.outcome)
-        short.refusalValue = error.refusalValue
-        return short
     }
 
     private func markDirty() {
@@ -393,15 +333,14 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// Writes all collected answers at once, and continues reading if there is capacity again.
     func flush() {
         isDirty = false
-        guard case .open = phase, context != nil else { return }
+        guard isOpen, context != nil else { return }
         write()
-        while !queriesToRelay.isEmpty, relayedQueries.count < hub.limits.maximumRelayedQueries {
-            let (id, start) = queriesToRelay.removeFirst()
-            relayQuery(id, start)
+        while let query = relayedQueries.popWaiting(limit: hub.limits.maximumRelayedQueries) {
+            relay(query)
         }
         process()
-        if case .open = phase, hub.isDraining { return leaveIfIdle() }
-        if retirement != .notBegun { leaveIfIdle() }
+        if isOpen, hub.isDraining { return leaveIfIdle() }
+        if state.retirement != .notBegun { leaveIfIdle() }
         readIfWanted()
     }
 
@@ -412,36 +351,29 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     private func write() {
-        guard let context, outbound.readableBytes > 0, context.channel.isWritable else { return }
-        let written = answerBytes
-        answerBytes = 0
+        guard let context, answers.encodedBytes > 0, context.channel.isWritable else { return }
         let promise = context.eventLoop.makePromise(of: Void.self)
-        promise.futureResult.whenComplete { [unread] _ in unread.remove(written) }
-        streams?.willWrite(promise.futureResult)
-        // Take the bytes out first: if the socket accepts them all, it calls this function again before the write
+        // Take the frames out first: if the socket accepts them all, it calls this function again before the write
         // returns.
-        var bytes = outbound
-        outbound = ByteBuffer()
-        context.writeAndFlush(NIOAny(bytes), promise: promise)
-        guard isOpen, outbound.capacity == 0, bytes.capacity <= 32 << 10 else { return }
-        // This allocates only if the channel still needs the bytes.
-        bytes.clear()
-        outbound = bytes
+        var frames = answers.takeFrames(until: promise.futureResult)
+        streams?.willWrite(promise.futureResult)
+        context.writeAndFlush(NIOAny(frames), promise: promise)
+        if isOpen { answers.reuse(&frames) }
     }
 
     // MARK: Closing
 
     /// Rejects new requests, and closes the connection after the last answer.
     private func drain() {
-        switch phase {
-        case .handshake, .answering: reject(Goodbye(.stopping, "this node is shutting down"))
+        switch state {
+        case .awaitingHello, .awaitingStatus: reject(Goodbye(.stopping, "this node is shutting down"))
         case .open: leaveIfIdle()
-        case .leaving, .ended: break
+        case .leaving, .closed: break
         }
     }
 
     private func leaveIfIdle() {
-        guard case .open = phase, inFlight == 0, waitingAnswers.isEmpty, outbound.readableBytes == 0 else { return }
+        guard isOpen, inFlight == 0, answers.isEmpty else { return }
         guard streams?.prepareForEnd() ?? true else { return }
         let reason = hub.isDraining ? "this node is shutting down" : "the certificates were replaced: connect again"
         leave(Goodbye(.stopping, reason))
@@ -453,9 +385,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// The connection first waits for a moment without calls. After half of the time, it stops reading. A call may take
     /// as long as a change of the membership, and needs the other half.
     private func retire(within time: Duration) {
-        retirement = .waitingForIdle
+        state.retire(.waitingForIdle)
         retirementTimer = lifecycle.schedule(in: (time / 2).timeAmount) { [self] in
-            retirement = .notReading
+            state.retire(.notReading)
             leaveIfIdle()
         }
         leaveIfIdle()
@@ -479,10 +411,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     private func reject(_ goodbye: Goodbye) {
-        switch phase {
-        case .leaving, .ended: return
-        case .handshake, .answering, .open: break
-        }
+        guard !state.isClosing else { return }
         if goodbye.reason != .stopping { connection.logRejection(goodbye.message) }
         leave(goodbye)
     }
@@ -491,17 +420,14 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// closed the connection while bytes of the client were unread, the client might never receive the reason.
     private func leave(_ goodbye: Goodbye) {
         deadline?.cancel()
-        phase = .leaving
-        dropWaitingAnswers()
+        state = .leaving
+        answers.dropPostponed()
         stopWork()
         hub.leaves(self)
         hub.unfinished.remove(self)
         decoder = ClientFrameDecoder()
         guard let context else { return }
-        ClientFrameEncoder.append(goodbye, to: &outbound)
-        let bytes = outbound
-        outbound = ByteBuffer()
-        context.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenComplete { _ in
+        context.writeAndFlush(NIOAny(answers.takeFrames(endingWith: goodbye))).assumeIsolated().whenComplete { _ in
             context.close(mode: .output, promise: nil)
         }
         deadline = lifecycle.schedule(in: .seconds(1)) { [self] in abandon() }
@@ -512,8 +438,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     private func ended() {
-        if case .ended = phase { return }
-        phase = .ended
+        if case .closed = state { return }
+        state = .closed
         deadline?.cancel()
         deadline = nil
         retirementTimer?.cancel()
@@ -521,13 +447,12 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         context = nil
         hub.unfinished.remove(self)
         decoder = ClientFrameDecoder()
-        outbound = ByteBuffer()
-        dropWaitingAnswers()
-        unread.remove(answerBytes)
-        answerBytes = 0
+        answers.dropAll()
         stopWork()
         // These calls now fail without being relayed.
-        while let query = queriesToRelay.popFirst() { query.start() }
+        while let query = relayedQueries.popWaiting() {
+            query.start()
+        }
         streams?.end()
         if streams != nil, !hub.scheduler.begin() { waitForTimeSlice() } else { closeStreams(atMost: .max) }
         hub.leaves(self)
@@ -536,19 +461,17 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     /// Cancels all that the client has asked for, except the commands that are submitted (rule W1).
     private func stopWork() {
-        memberCheck.take()?.cancel()
-        cancelRequests()
+        cancellations.cancelAll()
         unread.close()
         if hasWaitingCommand { hub.slowCommands.drop(of: self) }
     }
 
-    private func dropWaitingAnswers() {
-        while let answer = waitingAnswers.popFirst() { unread.remove(answer.size) }
-    }
-
     private func closeStreams(atMost steps: Int) {
         for _ in 0..<steps {
-            guard streams?.closeEndedStream() == true else { return streams = nil }
+            guard streams?.closeEndedStream() == true else {
+                streams = nil
+                return
+            }
             guard hub.scheduler.hasTime() else { break }
         }
         waitForTimeSlice()

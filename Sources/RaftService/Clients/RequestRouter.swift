@@ -5,19 +5,26 @@ import RaftNetwork
 import RaftTracing
 import Synchronization
 
-// Passes each request to the service that answers it.
-extension ServerConnection {
-    /// - Parameter bytes: The size of the request's frame.
-    func handle(_ request: ClientRequest, _ id: UInt64, bytes: Int) {
-        let call = ClientCall(request, id: id, bytes: bytes, on: self)
-        hub.countRequest(call.bytes, isRead: call.isRead)
-        let hasCapacity = !isFull && hub.hasCapacityForRequests(isRead: call.isRead, isBusy: inFlight >= 64)
-        inFlight += call.slots
+/// Checks the rights of a client, and passes each of its requests to the service that answers it.
+///
+/// It has no state of its own, so it costs nothing to make one for each request. Used on the connection's event loop.
+struct RequestRouter {
+    /// The size above which decoding a command on the event loop would delay the driver.
+    private static let largeCommandBytes = 1 << 16
+
+    private let connection: ServerConnection
+    private var hub: ClientConnections { connection.hub }
+
+    init(of connection: ServerConnection) { self.connection = connection }
+
+    /// Passes a request on, or rejects it. Either way, `call` is answered exactly once.
+    /// - Parameter hasCapacity: Whether the connection and the node are within their limits of unanswered requests.
+    func route(_ request: ClientRequest, _ call: ClientCall, hasCapacity: Bool) {
         // A cancellation frees capacity and shortens a drain, so neither rejects it.
         if case .cancel = request.kind { return serve(request, call) }
         if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another node")) }
         // Without TLS, a client that can connect may do everything.
-        if let owner, owner.role < call.role {
+        if let owner = connection.owner, owner.role < call.role {
             let role = call.role
             let message =
                 "this request needs the role \(role), but the certificate of this client belongs to \(owner): use one "
@@ -34,7 +41,7 @@ extension ServerConnection {
     /// Decodes a command once, and proposes it as soon as the limit of slow commands allows.
     private func admit(_ command: [UInt8], as position: SessionRequest?, for call: ClientCall) {
         // Decoding a large command takes long, and the driver shares this thread.
-        if command.count > 1 << 16, decodeLater(command, as: position, for: call) { return }
+        if command.count > Self.largeCommandBytes, decodeLater(command, as: position, for: call) { return }
         do {
             propose(command, try hub.service.traits(of: command), as: position, for: call)
         } catch {
@@ -50,12 +57,13 @@ extension ServerConnection {
                 connection.setHasWaitingCommand(false)
                 guard connection.isOpen else { return call.answer(.disconnected) }
                 switch traits {
-                case .success(let traits): connection.propose(command, traits, as: position, for: call)
+                case .success(let traits):
+                    RequestRouter(of: connection).propose(command, traits, as: position, for: call)
                 case .failure(let error): call.answer(error)
                 }
             }
         }
-        if isScheduled { setHasWaitingCommand(true) }
+        if isScheduled { connection.setHasWaitingCommand(true) }
         return isScheduled
     }
 
@@ -69,7 +77,7 @@ extension ServerConnection {
             }
         }
         // A member has limited the slow commands of its clients already.
-        guard traits.maximumDuration > .zero, !isFromMember else { return start() }
+        guard traits.maximumDuration > .zero, !connection.isFromMember else { return start() }
         hub.slowCommands.add(call, taking: traits.maximumDuration, propose: start)
     }
 
@@ -78,6 +86,7 @@ extension ServerConnection {
     /// A follower checks that too, because a relayed command has the rights of a member (rule N3).
     @inline(never)
     private func authorize(operatorsCommand command: [UInt8], for call: ClientCall) -> Bool {
+        let role = connection.role
         guard role == .operate else {
             call.deny(
                 "this command needs the role operate, but the certificate of this client has the role \(role): "
@@ -85,8 +94,8 @@ extension ServerConnection {
             return false
         }
         // Decoding a large command again would delay the driver.
-        let summary = command.count > 1 << 16 ? nil : hub.service.auditSummary(of: command)
-        call.recordOutcome(of: summary ?? "a command of \(command.count) bytes", in: audit)
+        let summary = command.count > Self.largeCommandBytes ? nil : hub.service.auditSummary(of: command)
+        call.recordOutcome(of: summary ?? "a command of \(command.count) bytes", in: connection.audit)
         return true
     }
 
@@ -95,12 +104,12 @@ extension ServerConnection {
         case .propose(let command): admit(command, as: nil, for: call)
         case .openSession:
             // A member that relays requests limits the sessions of each of its clients itself.
-            if !isFromMember {
-                guard hub.openings.begin(client, limit: hub.limits.maximumSessions) else {
+            if !connection.isFromMember {
+                guard hub.openings.begin(connection.client, limit: hub.limits.maximumSessions) else {
                     let message = "this client has \(hub.limits.maximumSessions) client sessions in use"
                     return call.answer(RaftError(.overloaded, "\(message): close some, or use them for more commands"))
                 }
-                call.opener = client
+                call.opener = connection.client
             }
             hub.service.openSession(trace: call.trace) { call.answer($0) { .session($0) } }
         case .proposeInSession(let command, let position):
@@ -117,8 +126,9 @@ extension ServerConnection {
             // A member answers its own clients, so that they are scheduled fairly and their work is cancelled when
             // they disconnect.
             let isLinearizable = guarantee == .linearizable || guarantee == .lease
-            let own = allowsRelay && isLinearizable ? .follower : guarantee
-            hub.service.query(isFromMember ? relayedQuery(query, for: call) : call.query(query), own, trace: call.trace)
+            let own = connection.allowsRelay && isLinearizable ? .follower : guarantee
+            hub.service.query(
+                connection.isFromMember ? relayedQuery(query, for: call) : call.query(query), own, trace: call.trace)
         case .logTime(let consistency):
             guard let guarantee = consistency.guarantee else {
                 return call.answer(unsupported("consistency \(consistency.rawValue) of the log's time"))
@@ -135,22 +145,22 @@ extension ServerConnection {
             guard let guarantee = consistency.guarantee else {
                 return call.answer(unsupported("consistency \(consistency.rawValue) of a stream"))
             }
-            makeStreams().open(query, guarantee, for: call)
-        case .nextStreamPart(let stream): makeStreams().next(stream, for: call)
+            connection.makeStreams().open(query, guarantee, for: call)
+        case .nextStreamPart(let stream): connection.makeStreams().next(stream, for: call)
         case .streamProgress(let stream):
-            streams?.requestProgress(stream)
+            connection.streams?.requestProgress(stream)
             call.answer(.bytes([]))
         case .closeStream(let stream):
-            streams?.close(stream)
+            connection.streams?.close(stream)
             call.answer(.bytes([]))
         case .call(let encoded):
             guard let cancel = hub.calls.start(encoded, for: call) else {
                 return call.answer(unsupported("the call '\(encoded.name.prefix(64))'"))
             }
-            if isFromMember, call.role == .operate { relaysLongRequests = true }
-            onCancel(of: call, cancel)
+            if connection.isFromMember, call.role == .operate { connection.relaysLongRequests = true }
+            connection.cancellations.add(call, cancel)
         case .cancel(let id):
-            cancelRequest(id)
+            connection.cancellations.cancel(id)
             call.answer(.bytes([]))
         case .backupChunk(let backup, let offset, let count):
             if backup.node != hub.service.node, call.relay(to: LeaderHint(id: backup.node)) { return }
@@ -165,16 +175,16 @@ extension ServerConnection {
     /// Returns a query with a signal of its own, because a member's connection outlives the clients that share it.
     private func relayedQuery(_ bytes: [UInt8], for call: ClientCall) -> ClientQuery {
         let cancellation = QueryCancellation()
-        onCancel(of: call) { cancellation.cancel() }
+        connection.cancellations.add(call) { cancellation.cancel() }
         var query = call.query(bytes)
         query.cancellation = cancellation
-        query.capacity = { [unread] in cancellation.isCancelled ? .none : unread.capacity }
+        query.capacity = { [unread = connection.unread] in cancellation.isCancelled ? .none : unread.capacity }
         return query
     }
 
     private func passToGateway(_ request: GatewayRequest, for call: ClientCall) {
         // The request names its own role, which only a member is trusted to have checked (rule N3).
-        guard isFromMember else { return call.deny("only members may relay requests to a gateway") }
+        guard connection.isFromMember else { return call.deny("only members may relay requests to a gateway") }
         guard let serve = hub.gateways[request.gateway] else {
             let name = request.gateway.prefix(64)
             let message = "node \(hub.service.node) does not run the gateway \(name): configure it on every voter"
@@ -185,11 +195,12 @@ extension ServerConnection {
                 call.answer(.output(await serve(request.body, request.role), .zero))
             }
         }
-        relaysLongRequests = true
-        onCancel(of: call) { task.cancel() }
+        connection.relaysLongRequests = true
+        connection.cancellations.add(call) { task.cancel() }
     }
 
     private func readChunk(of backup: BackupID, at offset: UInt64, count: Int, for call: ClientCall) {
+        let unread = connection.unread
         // A chunk counts as unread before it is read, because a client can ask for thousands at once.
         guard unread.hasCapacity else { return call.answer(.unreadAnswers) }
         let reserved = min(count, BackupOffer.largestChunk)
@@ -207,10 +218,12 @@ extension ServerConnection {
     }
 
     private func readEntries(from index: LogIndex, for call: ClientCall) {
+        let unread = connection.unread
         guard unread.hasCapacity else { return call.answer(.unreadAnswers) }
-        if !hasReadEntries.load(ordering: .relaxed) {
-            call.observeAnswer { [self, audit] response in
-                guard case .bytes = response, !hasReadEntries.exchange(true, ordering: .relaxed) else { return }
+        if !connection.hasReadEntries.load(ordering: .relaxed) {
+            call.observeAnswer { [connection, audit = connection.audit] response in
+                guard case .bytes = response else { return }
+                guard !connection.hasReadEntries.exchange(true, ordering: .relaxed) else { return }
                 audit.recordOperation("read the log from entry \(index)")
             }
         }
