@@ -81,12 +81,12 @@ public final class RaftService<Machine: StateMachine>: Service {
         transferTimeout = Mutex(options.transferTimeout)
         founders.discoverer?.prepare(raft)
         supervisor = SupervisorRunner(raft, discoverer: founders.discoverer)
-        if let certificates = serving.certificates { supervisor.reportExpiry(of: certificates) }
+        if let certificates = serving.certificates { supervisor.problemCollector.reportExpiry(of: certificates) }
         metrics = NodeMetrics(raft: raft, tracer: raft.tracer, supervisor: supervisor)
         if founders.bootstrapsAtStart, let members = founders.members, members[raft.host.node] != nil {
             // The services of a group start at the same time, so another one may call the node before `run` does.
             raft.expectFormation()
-            supervisor.setFounders(members.keys.sorted())
+            supervisor.health.setFounders(members.keys.sorted())
         }
         // The server shares the driver's event loop, so that a request does not change threads.
         let transport = raft.host.transport as? ChannelTransport
@@ -111,13 +111,13 @@ public final class RaftService<Machine: StateMachine>: Service {
     ///
     /// The node is ready while its `Standing` says that it serves, and also while all members lag behind one long
     /// command. Reading this property never blocks. The answer is at most about a second old.
-    public var readiness: RaftProbe { supervisor.readiness }
+    public var readiness: RaftProbe { supervisor.health.readiness }
 
     /// Whether the next host may be replaced, and why: the answer of `raftd` to `GET /readyz?voter`.
     ///
     /// The node must be ready, store, vote, and reach the other voters. With the autopilot, a learner passes too while
     /// the cluster has its upper bound of voters and all of them store. Reading this property never blocks.
-    public var voterReadiness: RaftProbe { supervisor.readiness(asVoter: true) }
+    public var voterReadiness: RaftProbe { supervisor.health.readiness(asVoter: true) }
 
     /// Whether the node is alive, and why: the answer of `raftd` to `GET /livez`.
     ///
@@ -179,7 +179,7 @@ public final class RaftService<Machine: StateMachine>: Service {
         async throws
     {
         willStop(end.failure)
-        supervisor.announceShutdown()
+        supervisor.health.announceShutdown()
         if end.canTransferLeadership { await transferBeforeShutdown() }
         manager?.cancel()
         await shutdown()

@@ -22,8 +22,8 @@ struct GatewayService: Service {
             // The node has stopped, or the daemon is stopping already.
             return
         }
-        supervisor.addGateway(name) { updateAvailability(with: $0, at: $1) }
-        defer { supervisor.removeGateway(name) }
+        supervisor.health.addGateway(name) { updateAvailability(with: $0, at: $1) }
+        defer { supervisor.health.removeGateway(name) }
         async let _ = surveyWhenRemoved()
         var configuration = ServiceGroupConfiguration(
             services: [.init(service: service, successTerminationBehavior: .ignore)],
@@ -35,7 +35,7 @@ struct GatewayService: Service {
                 try await ServiceGroup(configuration: configuration).run()
             } onGracefulShutdown: {
                 // The node still serves during the drain, but this gateway accepts no further client.
-                supervisor.removeGateway(name)
+                supervisor.health.removeGateway(name)
             }
         } catch {
             reason = "\(error)"
@@ -54,7 +54,7 @@ struct GatewayService: Service {
             let reason = view.own.state == .ready ? "this node serves" : "no other member serves"
             node.tracer.notice(.gatewayOpened, "gateway \(name) is open again: \(reason)", fields: [.reason(reason)])
         } else {
-            let reason = supervisor.readiness.reason
+            let reason = supervisor.health.readiness.reason
             node.tracer.warning(
                 .gatewayClosed, "gateway \(name) is closed, so that its clients use other members: \(reason)",
                 fields: [.reason(reason)])

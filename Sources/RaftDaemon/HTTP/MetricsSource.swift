@@ -21,7 +21,7 @@ extension MetricsSource {
         let document = ClusterDocument()
         service.supervisor.observe { document.record($0) }
         self.init(
-            liveness: { service.liveness }, readiness: { service.supervisor.readiness(asVoter: $0) },
+            liveness: { service.liveness }, readiness: { service.supervisor.health.readiness(asVoter: $0) },
             metrics: { service.metrics.reports.get($0) }, cluster: { document.text },
             rejection: { raft.rejection(ofClient: $0) }, gateways: gateways)
     }

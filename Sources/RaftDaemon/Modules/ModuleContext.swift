@@ -103,7 +103,7 @@ public struct ModuleContext: Sendable {
     /// Whether the node passes `/readyz`: the answer for a gateway's own health check.
     ///
     /// Unlike ``gatewayIsOpen``, it is also false if no other member serves. Always false for other modules.
-    public var nodeIsReady: Bool { gatewayParts?.supervisor.readiness.isPassing ?? false }
+    public var nodeIsReady: Bool { gatewayParts?.supervisor.health.readiness.isPassing ?? false }
     /// The highest index that another member has applied, as of about a second ago.
     ///
     /// With it, a gateway can tell whether a request waits for this node or for the whole cluster. Zero if no other

@@ -51,7 +51,7 @@ extension DaemonNode {
             tracer.error(.settingsRejected, "\(outcome)", fields: [.reason("\(error)".onOneLine)])
         }
         // The rejected settings may revoke a key or a role, which stays valid until they are correct.
-        service.supervisor.setSettingsProblem(
+        service.supervisor.problemCollector.setSettingsProblem(
             outcome.rejection.map {
                 RaftProblem("the old settings stay in use: \($0)", advice: "correct the settings, and reload")
             })

@@ -109,7 +109,8 @@ package final class DaemonNode: Service {
                 of: raft, configuration, machine: machineModule, discoverer: discoverer, certificates: certificates,
                 tracer: tracer)
             resources.service = service
-            service.supervisor.setDeployment(Deployment(configuration, registry, hasCertificates: certificates != nil))
+            service.supervisor.health.setDeployment(
+                Deployment(configuration, registry, hasCertificates: certificates != nil))
 
             // The listeners for clients.
             if resources.metricsServer == nil {
@@ -126,9 +127,9 @@ package final class DaemonNode: Service {
             // The sources of metrics and problems.
             resources.metricsServer?.serve(MetricsSource(service, of: raft, gateways: gateways.monitored))
             gateways.publishMetrics(in: service.metrics)
-            for each in gatewayCertificates.values { service.supervisor.reportExpiry(of: each) }
+            for each in gatewayCertificates.values { service.supervisor.problemCollector.reportExpiry(of: each) }
             if !registry.isEmbedded { service.metrics.addSource { $0.addProcess() } }
-            service.supervisor.setGatewayProblems { gateways.problems }
+            service.supervisor.problemCollector.setGatewayProblems { gateways.problems }
             if let pluginMetrics { service.metrics.addSource { pluginMetrics.add(to: &$0) } }
 
             let allCertificates = [certificates] + configuration.gateways.map { gatewayCertificates[$0] }

@@ -1,23 +1,21 @@
 import RaftClient
 package import RaftCore
-import RaftFiles
 import RaftMembership
-package import RaftNetwork
 import RaftPlatform
 package import RaftSupervisor
 import RaftTracing
 import Synchronization
 
-/// Runs a node's `Supervisor` on a thread of its own, and answers probes. Any thread may call this class.
+/// Runs a node's `Supervisor` on a thread of its own. Any thread may call this class.
 ///
 /// It decides nothing. It adds what the supervisor must not have: clocks, JSON, files, sockets and measurements of the
 /// host. The driver only takes the samples and carries the bytes.
+///
+/// Other threads never touch the supervisor. They leave input in the inbox and wake the runner's thread, which steps
+/// the supervisor and performs its effects. That thread waits for no I/O: such an effect goes to the task of its
+/// requester, through `SupervisorRequesters`, and the result returns as input. Probes read `health`, and so wait for
+/// neither.
 package final class SupervisorRunner: Sendable {
-    /// Returns whether a gateway is open, given a view with only the reports of the last second, and the time.
-    package typealias GatewayDecision = @Sendable (ClusterView, Duration) -> Bool
-    /// Gets the effects for one requester, and nil when the runner stops. It must not block.
-    private typealias Listener = @Sendable (Supervisor.Effect?) -> Void
-
     /// The input from other threads.
     private struct Inbox {
         /// Each is the result of an effect, or the start or the end of a call.
@@ -27,35 +25,34 @@ package final class SupervisorRunner: Sendable {
         var reports: [NodeID: [UInt8]] = [:]
         /// The nodes that want a report.
         var askers: Set<NodeID> = []
-    }
 
-    /// The state that other threads use too.
-    private struct Shared {
-        var inbox = Inbox()
-        var host: HostState
-        var probes: Probes
-        var certificates: [Certificates] = []
-        var gatewayProblems: (@Sendable () -> [RaftProblem])?
-        var settingsProblem: RaftProblem?
-        var gatewayDecisions: [String: GatewayDecision] = [:]
-        var observer: (@Sendable (ClusterView) -> Void)?
-        /// Each client may have only a few calls pending.
-        var listeners: [Supervisor.Requester: Listener] = [:]
-        var lastCallID: UInt64 = 0
-        var isStopped = false
+        /// Stores the report of a node, or its request for one if `bytes` is empty. A full inbox drops either.
+        mutating func receive(_ bytes: [UInt8], from sender: NodeID) {
+            guard askers.count + reports.count < 2 * Membership.maximumMembers else { return }
+            if bytes.isEmpty {
+                askers.insert(sender)
+            } else {
+                reports[sender] = bytes
+            }
+        }
     }
 
     /// The state of the runner's thread.
     private struct Work {
         var supervisor: Supervisor
         var hasIdentified = false
-        var found = NodeProblems()
-        var forecasts: HostForecasts
         var snapshotFailure: String?
         /// Whether the state machine was asked for its metrics. No survey waits for them.
         var isMeasuring = false
     }
 
+    /// A function in a struct. Stored directly in a `Mutex`, it would be wrapped in further thunks at each access.
+    private struct Observer {
+        let receive: @Sendable (ClusterView) -> Void
+    }
+
+    package let health: NodeHealth
+    package let problemCollector: ProblemCollector
     let progress: LivenessMonitor
     let archive = ArchiveProgress()
     private let raft: any SupervisedNode
@@ -64,7 +61,10 @@ package final class SupervisorRunner: Sendable {
     private let disk: DiskGauge?
     private let archiverFile: ArchiverFile?
     private let alarms = AlarmThread(name: "raft-supervisor")
-    private let shared: Mutex<Shared>
+    private let requesters = SupervisorRequesters()
+    /// Nil once the runner has stopped.
+    private let inbox = Mutex<Inbox?>(Inbox())
+    private let observer = Mutex<Observer?>(nil)
     private let work: Mutex<Work>
 
     /// Starts the supervisor. Discovery and the autopilot run only during ``manageMembers()``.
@@ -79,122 +79,42 @@ package final class SupervisorRunner: Sendable {
         progress = LivenessMonitor(raft, clock: clock)
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
         archiverFile = raft.dataDirectory.map { ArchiverFile(in: $0) }
-        var host = HostState()
-        #if arch(arm64)
-        host.architecture = "arm64"
-        #elseif arch(x86_64)
-        host.architecture = "x86-64"
-        #else
-        host.architecture = "other"
-        #endif
-        shared = Mutex(Shared(host: host, probes: Probes(raft.options)))
-        work = Mutex(
-            Work(
-                supervisor: Supervisor(of: raft, discovery: discoverer?.options(of: raft)),
-                forecasts: HostForecasts(of: raft)))
+        health = NodeHealth(raft.options, clock: clock)
+        problemCollector = ProblemCollector(of: raft)
+        work = Mutex(Work(supervisor: Supervisor(of: raft, discovery: discoverer?.options(of: raft))))
         raft.markSupervised()
         raft.receiveReports { [weak self] sender, bytes in
-            self?.update { shared in
-                guard shared.inbox.askers.count + shared.inbox.reports.count < 2 * Membership.maximumMembers else {
-                    return
-                }
-                if bytes.isEmpty { shared.inbox.askers.insert(sender) } else { shared.inbox.reports[sender] = bytes }
-            }
+            self?.update { $0.receive(bytes, from: sender) }
         }
         if let saved = archiverFile?.saved { archive.merge(saved) }
         disk?.measure()
         post(.deadline)
     }
 
-    // MARK: Probes
-
-    package var readiness: RaftProbe { readiness(asVoter: false) }
-
-    /// - Parameter asVoter: Whether a node that does not vote fails the probe.
-    package func readiness(asVoter: Bool) -> RaftProbe {
-        shared.withLock { $0.probes.readiness(asVoter: asVoter, on: $0.host, at: clock()) }
-    }
-
     package var liveness: RaftProbe {
-        guard !shared.withLock({ $0.isStopped }) else {
-            return RaftProbe(isPassing: true, reason: "the node has stopped")
-        }
+        guard inbox.withLock({ $0 != nil }) else { return RaftProbe(isPassing: true, reason: "the node has stopped") }
         return progress.probe(limit: LivenessProbe.limit)
     }
 
-    // MARK: The host
-
-    /// The latest problems of this node's state machine, gateways, memory and host.
-    var problems: [ReportedProblem] { shared.withLock { $0.host.problems } }
-
-    /// The certificates whose expiry is reported.
-    var certificates: [Certificates] { shared.withLock { $0.certificates } }
-
-    /// Includes certificates in the metric of the earliest expiry, and in the warnings of it and of a failed reload.
-    package func reportExpiry(of certificates: Certificates) {
-        shared.withLock { $0.certificates.append(certificates) }
-    }
-
-    /// Sets the function that returns the problems of the gateways. It must not block.
-    package func setGatewayProblems(_ problems: @escaping @Sendable () -> [RaftProblem]) {
-        shared.withLock { $0.gatewayProblems = problems }
-    }
-
-    /// Sets the warning that a reload has rejected the settings; nil after one that has succeeded.
-    package func setSettingsProblem(_ problem: RaftProblem?) { shared.withLock { $0.settingsProblem = problem } }
-
     /// Sets the function that gets a view once a second. It must not block.
     package func observe(_ observer: @escaping @Sendable (ClusterView) -> Void) {
-        shared.withLock { $0.observer = observer }
+        self.observer.withLock { $0 = Observer(receive: observer) }
     }
-
-    /// Asks a gateway after each survey whether it is open, and tells the other members. While it is closed, the
-    /// node is not ready.
-    /// - Parameter decide: Called on the runner's thread. It must not block.
-    package func addGateway(_ name: String, decide: @escaping GatewayDecision) {
-        shared.withLock { shared in
-            shared.gatewayDecisions[name] = decide
-            shared.host.gateways[name] = true
-        }
-    }
-
-    /// Records that a gateway has stopped, so that neither other members nor load balancers count on it.
-    package func removeGateway(_ name: String) {
-        shared.withLock { shared in
-            shared.gatewayDecisions[name] = nil
-            shared.host.gateways[name] = nil
-            shared.host.hasStoppedGateway = true
-        }
-    }
-
-    /// Makes the node unready, because it is about to stop.
-    func announceShutdown() { shared.withLock { $0.host.isStopping = true } }
-
-    /// Sets the way in which the node's daemon runs. Without this call, the node counts as embedded.
-    package func setDeployment(_ deployment: Deployment) { shared.withLock { $0.host.deployment = deployment } }
-
-    /// Sets the members from which the node bootstraps a cluster whenever it starts without data.
-    func setFounders(_ founders: [NodeID]) { shared.withLock { $0.host.founders = founders } }
 
     /// Stops the supervisor, and fails its calls. Further calls have no effect.
     func stop() {
-        let listeners = shared.withLock { shared in
-            shared.host.isStopping = true
-            shared.isStopped = true
-            shared.gatewayProblems = nil
-            shared.observer = nil
-            return exchange(&shared.listeners, with: [:])
-        }
+        health.announceShutdown()
+        inbox.withLock { $0 = nil }
+        observer.withLock { $0 = nil }
+        problemCollector.setGatewayProblems(nil)
         alarms.stop()
-        for listener in listeners.values {
-            listener(nil)
-        }
+        requesters.stop()
     }
 
     // MARK: Calls
 
     /// Begins a survey now, without waiting for it.
-    package func beginSurvey() { post(.called(.survey, id: makeCallID())) }
+    package func beginSurvey() { post(.called(.survey, id: requesters.makeCallID())) }
 
     /// Returns a view from after this call.
     func survey() async throws(RaftError) -> ClusterView {
@@ -204,7 +124,7 @@ package final class SupervisorRunner: Sendable {
 
     /// Carries out an operator's call. It submits no further step once the task is cancelled.
     func call(_ call: Supervisor.Call) async throws(RaftError) -> Supervisor.Reply {
-        let id = makeCallID()
+        let id = requesters.makeCallID()
         let result = await serve(.call(id), from: .called(call, id: id), otherwise: .cancelled(id: id))
         if let result { return try result.get() }
         if Task.isCancelled { throw RaftError(.cancelled, "the call was cancelled", outcome: .unknown) }
@@ -218,29 +138,14 @@ package final class SupervisorRunner: Sendable {
         _ = await serve(.discovery, from: .setManagesMembers(true), otherwise: .setManagesMembers(false))
     }
 
-    private func makeCallID() -> UInt64 {
-        shared.withLock { shared in
-            shared.lastCallID += 1
-            return shared.lastCallID
-        }
-    }
-
     /// Carries out the effects of one requester that wait for I/O, in the present task.
     /// - Returns: The answer; nil if the task is cancelled or the runner stops, after which `otherwise` is posted.
     private func serve(
         _ requester: Supervisor.Requester, from first: Supervisor.Input, otherwise: Supervisor.Input
     ) async -> Result<Supervisor.Reply, RaftError>? {
-        guard !Task.isCancelled else { return nil }
-        // A requester has one effect at a time.
-        let (effects, continuation) = AsyncStream<Supervisor.Effect>.makeStream()
-        let isRunning = update { shared in
-            shared.listeners[requester] = { effect in
-                if let effect { continuation.yield(effect) } else { continuation.finish() }
-            }
-            shared.inbox.inputs.append(first)
-        }
-        guard isRunning else { return nil }
-        defer { shared.withLock { $0.listeners[requester] = nil } }
+        guard !Task.isCancelled, let effects = requesters.add(requester) else { return nil }
+        defer { requesters.remove(requester) }
+        post(first)
         for await effect in effects {
             if case .answer(_, let result) = effect { return result }
             let input = await result(of: effect)
@@ -262,18 +167,19 @@ package final class SupervisorRunner: Sendable {
         }
     }
 
-    private func post(_ input: Supervisor.Input) { update { $0.inbox.inputs.append(input) } }
+    private func post(_ input: Supervisor.Input) { update { $0.inputs.append(input) } }
 
-    /// Changes the shared state and wakes the thread. Returns false if the runner has stopped.
-    @discardableResult
-    private func update(_ change: (inout Shared) -> Void) -> Bool {
-        let isRunning = shared.withLock { shared in
-            if !shared.isStopped { change(&shared) }
-            return !shared.isStopped
+    /// Changes the inbox and wakes the thread, unless the runner has stopped.
+    private func update(_ change: (inout Inbox) -> Void) {
+        inbox.withLock { inbox in
+            guard var changed = inbox.take() else { return }
+            change(&changed)
+            inbox = changed
         }
-        alarms.set(0, at: 0) { [weak self] in self?.advance() }
-        return isRunning
+        wake()
     }
+
+    private func wake() { alarms.set(0, at: 0) { [weak self] in self?.advance() } }
 
     // MARK: The runner's thread
 
@@ -284,7 +190,7 @@ package final class SupervisorRunner: Sendable {
                 work.hasIdentified = true
                 raft.identifyExecutable()
             }
-            let inbox = shared.withLock { exchange(&$0.inbox, with: Inbox()) }
+            guard let inbox = inbox.withLock({ $0 == nil ? nil : exchange(&$0, with: Inbox()) }) else { return }
             if let metrics = inbox.metrics {
                 collectProblems(with: metrics, &work)
             }
@@ -301,7 +207,7 @@ package final class SupervisorRunner: Sendable {
     }
 
     private var hostState: HostState {
-        var host = shared.withLock { $0.host }
+        var host = health.host
         let bytes = disk?.bytes
         host.usedBytes = bytes?.used
         host.freeBytes = bytes?.free
@@ -327,88 +233,40 @@ package final class SupervisorRunner: Sendable {
         case .send(let report, let nodes): raft.send(report: WireJSON.encode(report), to: nodes)
         case .mergeArchiver(let status): archive.merge(status)
         case .publish(let probes, let own, let others):
-            shared.withLock { $0.probes = probes }
+            health.publish(probes)
             progress.record(own, others: others)
         case .ping: progress.ping()
-        case .decideGateways(let view): decideGateways(on: view)
+        case .decideGateways(let view):
+            if health.decideGateways(on: view) {
+                wake()
+            }
         case .surveyed(let view, let isPeriodic):
-            if !exchange(&work.isMeasuring, with: true) {
-                raft.metrics { [weak self] metrics in self?.update { $0.inbox.metrics = metrics } }
+            if !work.isMeasuring {
+                work.isMeasuring = true
+                raft.metrics { [weak self] metrics in self?.update { $0.metrics = metrics } }
             }
             guard isPeriodic else { return }
             disk?.measure()
             if let disk, let status = archive.status { archiverFile?.save(status, on: disk.worker) }
-            shared.withLock { $0.observer }?(view)
+            observer.withLock { $0 }?.receive(view)
         case .setStateAside(let index):
             Task { [raft, weak self] in
                 await raft.setStateAside(foundAt: index)
                 self?.post(.stateSetAside)
             }
         case .publishFindings(let findings): discoverer?.publish(findings, on: raft.host)
-        case .discover(_, let requester): shared.withLock { $0.listeners[requester] }?(effect)
-        case .requireCommand(_, let id), .answer(let id, _): shared.withLock { $0.listeners[.call(id)] }?(effect)
-        }
-    }
-
-    private func decideGateways(on view: ClusterView) {
-        for (name, decide) in shared.withLock({ $0.gatewayDecisions }) {
-            let isOpen = decide(view, clock())
-            // The gateway may have stopped meanwhile.
-            guard shared.withLock({ $0.host.gateways[name] }) == !isOpen else { continue }
-            update { $0.host.gateways[name]? = isOpen }
+        case .discover(_, let requester): requesters.send(effect, to: requester)
+        case .requireCommand(_, let id), .answer(let id, _): requesters.send(effect, to: .call(id))
         }
     }
 
     /// Asks the other sources of problems, when the state machine has answered or its time is up.
     private func collectProblems(with metrics: RaftMetrics, _ work: inout Work) {
-        let now = clock()
         work.isMeasuring = false
         let views = [
             work.snapshotFailure.map(NodeProblems.problem(ofFailedSnapshot:)), work.supervisor.problemOfDigests,
-            NodeProblems.problem(ofIdempotencyKeys: metrics),
         ]
-        let settings = shared.withLock { $0.settingsProblem }.map { [$0] } ?? []
-        let sample = NodeProblems.Sample(
-            metrics: metrics.stateMachine, stored: raft.machineProblems(), views: views.compactMap { $0 },
-            gateways: shared.withLock { $0.gatewayProblems }?() ?? [], memory: MemoryLimits.measure(),
-            host: settings + work.forecasts.problems(metrics, certificates: certificates, disk: disk?.space, at: now))
-        work.found.record(sample, at: now, tracer: raft.tracer)
-        shared.withLock { shared in
-            shared.host.problems = work.found.problems
-            shared.host.gauges = work.found.gauges
-        }
-    }
-}
-
-/// The calls of a node that the runner makes, for any state machine.
-private protocol SupervisedNode: Sendable {
-    var host: NodeHost { get }
-    var tracer: RaftTracer { get }
-    var machineProblems: @Sendable () -> [RaftProblem] { get }
-    func perform(_ action: Supervisor.NodeAction, post: @escaping @Sendable (Supervisor.Input) -> Void)
-    func send(report: [UInt8], to nodes: [NodeID])
-    func status() async -> RaftStatus
-    func metrics(completion: @escaping @Sendable (RaftMetrics) -> Void)
-    func setStateAside(foundAt index: LogIndex) async
-    func identifyExecutable()
-    func requireCommand(at index: LogIndex) async -> Result<Supervisor.Reply, RaftError>
-}
-
-extension Raft: SupervisedNode {
-    /// Tells the node the checksum of its executable, which takes some milliseconds to read.
-    fileprivate func identifyExecutable() {
-        guard let executable = File.checksumOfExecutable else { return }
-        identify(executable: executable, hasChanged: crashes.hasInheritedState)
-    }
-
-    fileprivate func requireCommand(at index: LogIndex) async -> Result<Supervisor.Reply, RaftError> {
-        do {
-            let page = try await OfferedEntries().page(from: index, of: self)
-            guard page.entries.isEmpty || page.entries.kind(at: 0) != .command else { return .success(.done) }
-        } catch {
-            return .failure(error)
-        }
-        return .failure(
-            RaftError(.changeRejected, "entry \(index) is not a committed command, so it cannot be skipped"))
+        let found = problemCollector.collect(metrics, views: views.compactMap { $0 }, disk: disk?.space, at: clock())
+        health.publish(found)
     }
 }

@@ -45,10 +45,10 @@ package final class NodeMetrics: Sendable {
                 for add in sources.all.withLock({ $0 }) { add(&report) }
                 if let dropped = tracer.droppedRecords { report.add(.traceRecordsDropped, UInt64(max(0, dropped))) }
                 if let dropped = tracer.droppedSpans { report.add(.spansDropped, UInt64(max(0, dropped))) }
-                if let left = supervisor.certificates.map(\.timeToExpiry).min() {
+                if let left = supervisor.problemCollector.certificates.map(\.timeToExpiry).min() {
                     report.add(.certificateExpiry, .real(left / .seconds(1)))
                 }
-                report.add(problems: supervisor.problems)
+                report.add(problems: supervisor.health.problems)
                 return report
             })
         self.sources = sources

@@ -157,7 +157,7 @@ package final class ServiceReporter: Sendable {
 
     /// Sends the answer of `/readyz` as the status, if it has changed.
     func reportStatusIfChanged() {
-        guard let probe = state.withLock({ $0.supervisor })?.readiness else { return }
+        guard let probe = state.withLock({ $0.supervisor })?.health.readiness else { return }
         tell("\(probe.isPassing ? "ready" : "not ready"): \(probe.reason)")
         set(ServiceAlarm.status, in: Self.statusPause) { $0.reportStatusIfChanged() }
     }

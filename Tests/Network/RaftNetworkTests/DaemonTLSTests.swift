@@ -181,7 +181,7 @@ struct DaemonTLSTests {
     }
 
     private static func warns(_ node: DaemonNode, of text: String) -> Bool {
-        node.service.supervisor.problems.contains { $0.message.hasPrefix(text) }
+        node.service.supervisor.health.problems.contains { $0.message.hasPrefix(text) }
     }
 
     @Test("A revocation that is rejected with other settings is a warning in the status, until it applies (N8)", .slow)

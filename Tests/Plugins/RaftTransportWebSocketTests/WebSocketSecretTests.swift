@@ -53,7 +53,9 @@ struct WebSocketSecretTests {
             let supervisor = SupervisorRunner(raft)
             defer { supervisor.stop() }
             let warns: @Sendable () -> Bool = {
-                supervisor.problems.contains { $0.severity == .warning && $0.message.contains("the old secrets stay") }
+                supervisor.health.problems.contains {
+                    $0.severity == .warning && $0.message.contains("the old secrets stay")
+                }
             }
             try host.directory.write("short", to: "secrets")
             #expect(await eventually { warns() })

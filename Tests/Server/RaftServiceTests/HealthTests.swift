@@ -267,20 +267,20 @@ struct ProbeTests {
         try await raft.bootstrap([1: directory.socket("1")])
         let monitor = SupervisorRunner(raft)
         let gateway = Gateway()
-        monitor.addGateway("a") { _, _ in true }
-        monitor.addGateway("b") { _, _ in gateway.isOpen.load(ordering: .relaxed) }
-        @Sendable func probes() -> [Bool] { [false, true].map { monitor.readiness(asVoter: $0).isPassing } }
+        monitor.health.addGateway("a") { _, _ in true }
+        monitor.health.addGateway("b") { _, _ in gateway.isOpen.load(ordering: .relaxed) }
+        @Sendable func probes() -> [Bool] { [false, true].map { monitor.health.readiness(asVoter: $0).isPassing } }
         #expect(await eventually { probes() == [true, true] })
 
         gateway.isOpen.store(false, ordering: .relaxed)
         // The gateways have decided when a survey completes.
         _ = try await monitor.survey()
         #expect(probes() == [false, false])
-        #expect(await eventually { monitor.readiness.reason == "gateway b has not reopened yet" })
+        #expect(await eventually { monitor.health.readiness.reason == "gateway b has not reopened yet" })
         gateway.isOpen.store(true, ordering: .relaxed)
         #expect(await eventually { probes() == [true, true] })
 
-        monitor.removeGateway("a")
+        monitor.health.removeGateway("a")
         #expect(probes() == [false, false])
         monitor.stop()
         await raft.shutdown()
@@ -297,7 +297,7 @@ struct ProbeTests {
             clock.seconds.add(seconds, ordering: .relaxed)
             monitor.beginSurvey()
             monitor.progress.ping()
-            return [monitor.readiness.isPassing, monitor.liveness.isPassing]
+            return [monitor.health.readiness.isPassing, monitor.liveness.isPassing]
         }
         #expect(await eventually { probes(after: 0) == [true, true] })
         let gate = DispatchSemaphore(value: 0)
