@@ -163,7 +163,7 @@ let development: [Target] = [
     // Tools.
     module("RaftProcesses", ["RaftClient", "RaftCore", "RaftMembership", "RaftPlatform"], in: "Tools/RaftProcesses"),
     module(
-        "RaftProof", ["RaftSimulation", "RaftTesting", "RaftCore", "RaftMembership", "RaftKeyValue"],
+        "RaftProof", ["RaftSimulation", "RaftTesting", "RaftCore", "RaftMembership", "RaftSupervisor", "RaftKeyValue"],
         in: "Tools/RaftProof", exclude: ["Switches"]),
     program(
         "raft-check",

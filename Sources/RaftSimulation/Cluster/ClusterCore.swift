@@ -1,19 +1,19 @@
 import RaftCore
-import RaftMembership
-import RaftTesting
+package import RaftMembership
+package import RaftTesting
 
 /// The nodes, network and disks of a simulation, for any state machine.
 ///
 /// Unchecked, because a simulation is confined to one thread.
-final class ClusterCore: @unchecked Sendable {
-    let options: ClusterOptions
+package final class ClusterCore: @unchecked Sendable {
+    package let options: ClusterOptions
     let seed: UInt64
-    let world: World
-    let network: SimulatedNetwork
+    package let world: World
+    package let network: SimulatedNetwork
     /// The network conditions to restore when a fault ends.
     var usualConditions: SimulatedNetwork.Weather
-    let nodes: [SimulatedNode]
-    let properties: SafetyProperties
+    package let nodes: [SimulatedNode]
+    package let properties: SafetyProperties
     var handshakes: Handshakes
     /// The handshakes that were attempted, including those that were rejected.
     var contacts: Handshakes
@@ -23,9 +23,9 @@ final class ClusterCore: @unchecked Sendable {
     var hasOwnStorage = false
     var phase = Phase.safety
     /// Whether new faults may no longer begin.
-    var areFaultsOver: Bool { phase != .safety }
+    package var areFaultsOver: Bool { phase != .safety }
     /// Whether the workload's clients begin no calls at present.
-    var pausesClients = false
+    package var pausesClients = false
     /// Whether more data may be lost than the cluster can tolerate.
     var allowsAnyLoss = false
     /// Whether to partition the next leader before it has told any node that it leads.
@@ -35,19 +35,19 @@ final class ClusterCore: @unchecked Sendable {
     /// Administrative calls, and whether they have completed.
     var administration: [AdministrationCall] = []
     /// Starts a process of the simulated state machine. Throws the error with which a real process would end.
-    var launch: (SimulatedProcess) throws -> Void = { _ in }
+    package var launch: (SimulatedProcess) throws -> Void = { _ in }
     /// Checks that the queues of a process hold all its open calls. None of its jobs may be running.
     var recountCalls: (SimulatedProcess) -> Void = { _ in }
     /// Called for each process that has exited.
     var ended: (SimulatedProcess) -> Void = { _ in }
     /// Returns the answers that a process gets in a round of discovery.
-    var discover: (SimulatedProcess, inout SeededRandom) -> [DiscoveredNode] = {
+    package var discover: (SimulatedProcess, inout SeededRandom) -> [DiscoveredNode] = {
         $0.cluster.probeUnreliably(from: $0, &$1)
     }
     /// Proposes an ordinary command of the workload.
     var write: HealthProbe.Attempt = { _, _ in }
     /// The number of completed changes for each rule of the autopilot, and of each `PhaseException`.
-    var counts: [String: Int] = [:]
+    package var counts: [String: Int] = [:]
     /// The time at which the autopilot last completed a change.
     var lastAutopilotChange = Instant.origin
     /// The members that had lost their data, but still counted as responding, when the autopilot began a change.
@@ -55,9 +55,9 @@ final class ClusterCore: @unchecked Sendable {
     /// The time at which a process last started or ended.
     private(set) var lastRestart = Instant.origin
     /// The number of the latest build of the program.
-    var latestBuild: UInt32 = 1
+    package var latestBuild: UInt32 = 1
     /// A node that starts without the autopilot.
-    var readReplica: SimulatedNode?
+    package var readReplica: SimulatedNode?
 
     init(_ options: ClusterOptions, seed: UInt64, trace: TraceRecorder) throws {
         self.seed = seed
@@ -126,7 +126,7 @@ final class ClusterCore: @unchecked Sendable {
 
     // MARK: Processes
 
-    func start(_ node: SimulatedNode) {
+    package func start(_ node: SimulatedNode) {
         guard node.process == nil else { return }
         lastRestart = world.now
         node.starts += 1
@@ -161,7 +161,7 @@ final class ClusterCore: @unchecked Sendable {
 
     /// Kills the process between two effects.
     /// - Parameter mayKeepWrites: Whether writes that wait for the disk may still reach it.
-    func crash(_ node: SimulatedNode, mayKeepWrites: Bool = true) {
+    package func crash(_ node: SimulatedNode, mayKeepWrites: Bool = true) {
         guard let process = node.process, !process.isDead else { return }
         properties.recordFault(lasting: 0)
         // The crash must not excuse a caller that was dropped before it.
@@ -249,7 +249,7 @@ final class ClusterCore: @unchecked Sendable {
     }
 
     /// Returns whether the transport of `node` keeps trying to connect to `peer`.
-    func dials(_ node: SimulatedNode, _ peer: SimulatedNode) -> Bool {
+    package func dials(_ node: SimulatedNode, _ peer: SimulatedNode) -> Bool {
         options.reconnectPause == nil || node.process?.peers.contains(peer.id) == true
     }
 

@@ -42,17 +42,17 @@ public struct ClusterOptions: Sendable {
     /// The autopilot of every node; nil if it is off.
     var autopilot: AutopilotOptions?
     /// Whether nodes have automatic ids, and draw a new one when their host is replaced.
-    var hasAutomaticIDs = false
+    package var hasAutomaticIDs = false
     /// The number of zones over which the nodes are spread, round robin; 0 if they name none.
     var zones = 0
 
     /// The maximum backoff between two attempts of a node to connect to a peer. If it is set, nodes connect only to
     /// their peers; otherwise all of them connect to each other at once.
-    var reconnectPause: UInt64?
+    package var reconnectPause: UInt64?
     /// Whether all logs belong to one cluster, so that `SafetyProperties` apply.
-    var hasOneHistory = true
+    package var hasOneHistory = true
     /// Whether a script makes states diverge (rule H4).
-    var hasDivergence = false
+    package var hasDivergence = false
 
     public init() {}
 
@@ -64,7 +64,7 @@ public struct ClusterOptions: Sendable {
     /// Whether the clients of a run can reach the limit of waiting calls, or that of uncommitted bytes.
     var hasSmallQueues: Bool { raft.inboxCalls < 1 << 16 || raft.maximumUncommittedBytes <= 1 << 20 }
 
-    var servers: Int { nodes + spares }
+    package var servers: Int { nodes + spares }
 
     func zone(ofNode index: Int) -> String? { zones == 0 ? nil : "zone-\(index % zones)" }
 

@@ -1,6 +1,6 @@
-import RaftCore
-import RaftMembership
-import RaftSupervisor
+package import RaftCore
+package import RaftMembership
+package import RaftSupervisor
 import RaftTesting
 import RaftTracing
 
@@ -9,16 +9,16 @@ import RaftTracing
 ///
 /// The seed decides everything that is random. Properties of Raft and of this implementation are checked after each
 /// step, and the first violation ends the run with an error. Use it on one thread only.
-final class SimulatedCluster<Machine: StateMachine> {
-    typealias Node = Raft<WatchedMachine<Machine>>
+package final class SimulatedCluster<Machine: StateMachine> {
+    package typealias Node = Raft<WatchedMachine<Machine>>
 
-    let core: ClusterCore
+    package let core: ClusterCore
     /// The workload's observers of applied commands.
-    var commandObservers: [(AppliedCommand<Machine>) -> Void] = []
+    package var commandObservers: [(AppliedCommand<Machine>) -> Void] = []
     private let makeMachine: () -> Machine
     private let makeStorage: ((NodeID, SimulatedFiles) throws -> any LogStorage)?
 
-    init(
+    package init(
         _ options: ClusterOptions, seed: UInt64, trace: TraceRecorder = TraceRecorder(),
         isStarted: Bool = true, makeStorage: ((NodeID, SimulatedFiles) throws -> any LogStorage)? = nil,
         makeMachine: @escaping () -> Machine
@@ -107,21 +107,21 @@ final class SimulatedCluster<Machine: StateMachine> {
     // MARK: By hand
 
     /// The simulated time since the start, in nanoseconds.
-    var now: UInt64 { core.elapsed }
+    package var now: UInt64 { core.elapsed }
 
     /// Runs events for `span` nanoseconds or until `isDone`. Returns whether it was done.
     /// - Throws: an error if a property does not hold.
     @discardableResult
-    func run(for span: UInt64, until isDone: () -> Bool = { false }) throws -> Bool {
+    package func run(for span: UInt64, until isDone: () -> Bool = { false }) throws -> Bool {
         try core.world.run(for: span, until: isDone)
     }
 
     /// Returns the running node. Use its callback methods only: a simulation cannot suspend.
-    func raft(_ node: SimulatedNode) -> Node? { node.process?.raft as? Node }
+    package func raft(_ node: SimulatedNode) -> Node? { node.process?.raft as? Node }
 
     /// Submits an operator's call to the leader, and waits for the answer; nil if there is none within half a minute.
     @discardableResult
-    func callLeader(_ call: Supervisor.Call) throws -> SimulatedSupervisor.Answer? {
+    package func callLeader(_ call: Supervisor.Call) throws -> SimulatedSupervisor.Answer? {
         guard let process = leader?.process, let supervisor = process.supervisor else { return nil }
         var answer: SimulatedSupervisor.Answer?
         supervisor.call(call) { answer = $0 }
@@ -130,7 +130,7 @@ final class SimulatedCluster<Machine: StateMachine> {
     }
 
     /// The working node that leads in the highest term.
-    var leader: SimulatedNode? {
+    package var leader: SimulatedNode? {
         core.nodes.filter(\.isLeader).max { $0.seen.term < $1.seen.term }
     }
 }

@@ -1,4 +1,4 @@
-import RaftCore
+package import RaftCore
 import RaftMembership
 
 /// An observer of every command that reaches a state machine.
@@ -17,14 +17,14 @@ protocol MachineWatcher: AnyObject {
     func hasTimer(_ bytes: [UInt8])
 }
 
-struct WatchedCommand<Command: Sendable>: Sendable {
+package struct WatchedCommand<Command: Sendable>: Sendable {
     var bytes: [UInt8]
     var command: Command
 }
 
 /// The user's state machine, with the last entry that it has reached.
-struct WatchedState<Machine: StateMachine>: Sendable {
-    var machine: Machine
+package struct WatchedState<Machine: StateMachine>: Sendable {
+    package var machine: Machine
     var position = LogIndex.zero
     /// The disk space that its commands have taken; nil unless the run simulates disk space (rule D15).
     var historyBytes: Int?
@@ -51,14 +51,14 @@ struct WatchedState<Machine: StateMachine>: Sendable {
 }
 
 /// The user's state machine with an observer. Its state is in memory, or in a `SimulatedStore`.
-struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachineWrapper {
+package struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachineWrapper {
     private var memory: WatchedState<Machine>
     var store: SimulatedStore<Machine>?
-    let release: StateMachineRelease
-    var wrappedStore: (any StoredStateMachine)? { store }
-    var wrappedErrors: DeclaredErrors { memory.machine.declaredErrors }
+    package let release: StateMachineRelease
+    package var wrappedStore: (any StoredStateMachine)? { store }
+    package var wrappedErrors: DeclaredErrors { memory.machine.declaredErrors }
     private let watcher: Watcher
-    let isInline: Bool
+    package let isInline: Bool
     /// The workload's observer of commands.
     var observer: Callback<AppliedCommand<Machine>>?
 
@@ -76,19 +76,21 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
         self.isInline = isInline
     }
 
-    func wrapping(_ copy: any StoredStateMachine) -> Self {
+    package func wrapping(_ copy: any StoredStateMachine) -> Self {
         var wrapper = self
         wrapper.store = copy as? SimulatedStore<Machine>
         return wrapper
     }
 
     /// The state that reads, queries and streams see.
-    var visible: WatchedState<Machine> { store?.read() ?? memory }
+    package var visible: WatchedState<Machine> { store?.read() ?? memory }
 
     /// The state machine with all commands so far, also those that are not committed to its store.
     private var machine: Machine { (store?.working ?? memory).machine }
 
-    mutating func apply(_ command: WatchedCommand<Machine.Command>, at entry: EntryPosition) throws -> Machine.Output {
+    package mutating func apply(_ command: WatchedCommand<Machine.Command>, at entry: EntryPosition) throws
+        -> Machine.Output
+    {
         reach(entry)
         try watcher.watcher?.willApply(command.bytes, at: entry.index)
         do {
@@ -113,7 +115,7 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
         observer?(AppliedCommand(position: entry, command: command.command, result: result, machine: machine))
     }
 
-    mutating func advance(to entry: EntryPosition) {
+    package mutating func advance(to entry: EntryPosition) {
         reach(entry)
         if let store {
             store.working.machine.advance(to: entry)
@@ -132,7 +134,7 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
         }
     }
 
-    var nextTimer: CommandTimer<WatchedCommand<Machine.Command>>? {
+    package var nextTimer: CommandTimer<WatchedCommand<Machine.Command>>? {
         machine.nextTimer.map { timer in
             let bytes = (try? Machine.encoded(timer.command)) ?? []
             watcher.watcher?.hasTimer(bytes)
@@ -140,52 +142,54 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
         }
     }
 
-    func snapshot() throws -> (any SnapshotView)? {
+    package func snapshot() throws -> (any SnapshotView)? {
         if let store { try store.snapshot() } else { try memory.snapshot() }
     }
 
-    mutating func restore(from source: SnapshotSource) throws {
+    package mutating func restore(from source: SnapshotSource) throws {
         try memory.restore(from: source)
         watcher.watcher?.restored(to: memory.position)
     }
 
-    static func encodeOutput(_ output: Machine.Output, into bytes: inout [UInt8]) throws {
+    package static func encodeOutput(_ output: Machine.Output, into bytes: inout [UInt8]) throws {
         try Machine.encodeOutput(output, into: &bytes)
     }
 
-    static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Machine.Output {
+    package static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Machine.Output {
         try Machine.decodeOutput(bytes)
     }
 
-    static func encodeCommand(_ command: WatchedCommand<Machine.Command>, into bytes: inout [UInt8]) {
+    package static func encodeCommand(_ command: WatchedCommand<Machine.Command>, into bytes: inout [UInt8]) {
         bytes += command.bytes
     }
 
-    static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> WatchedCommand<Machine.Command> {
+    package static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> WatchedCommand<Machine.Command> {
         WatchedCommand(bytes: [UInt8](bytes), command: try Machine.decodeCommand(TaggedCommand.command(in: bytes)))
     }
 }
 
 // Queries and streams are those of the user's state machine.
 extension WatchedMachine {
-    typealias Query = Machine.Query
-    typealias Answer = Machine.Answer
+    package typealias Query = Machine.Query
+    package typealias Answer = Machine.Answer
 
-    func answer(_ query: Query) throws -> Answer { try visible.machine.answer(query) }
+    package func answer(_ query: Query) throws -> Answer { try visible.machine.answer(query) }
 
-    func makeStreamSet() -> any StreamSet<Self> { WatchedStreams(inner: machine.makeOwnOrDefaultStreamSet()) }
+    package func makeStreamSet() -> any StreamSet<Self> { WatchedStreams(inner: machine.makeOwnOrDefaultStreamSet()) }
 
-    static func encodeQuery(_ query: Query, into bytes: inout [UInt8]) throws {
+    package static func encodeQuery(_ query: Query, into bytes: inout [UInt8]) throws {
         try Machine.encodeQuery(query, into: &bytes)
     }
 
-    static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> Query { try Machine.decodeQuery(bytes) }
+    package static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> Query { try Machine.decodeQuery(bytes) }
 
-    static func encodeAnswer(_ answer: Answer, into bytes: inout [UInt8]) throws {
+    package static func encodeAnswer(_ answer: Answer, into bytes: inout [UInt8]) throws {
         try Machine.encodeAnswer(answer, into: &bytes)
     }
 
-    static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> Answer { try Machine.decodeAnswer(bytes) }
+    package static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> Answer {
+        try Machine.decodeAnswer(bytes)
+    }
 }
 
 private struct WatchedStreams<Inner: StateMachine>: StreamSet {

@@ -1,5 +1,5 @@
-import RaftCore
-import RaftMembership
+package import RaftCore
+package import RaftMembership
 import RaftTesting
 
 /// An administrative call.
@@ -102,7 +102,7 @@ extension ClusterCore {
     }
 
     /// Requests a snapshot.
-    func askForSnapshot(
+    package func askForSnapshot(
         _ node: SimulatedNode, compacts: Bool,
         ended: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void = { _ in }
     ) {

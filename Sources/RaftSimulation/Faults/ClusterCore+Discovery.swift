@@ -1,10 +1,10 @@
 import RaftCore
-import RaftMembership
+package import RaftMembership
 import RaftTesting
 
 extension SimulatedProcess {
     /// The answer of this process to a probe; nil before it listens.
-    var discoveredNode: DiscoveredNode? {
+    package var discoveredNode: DiscoveredNode? {
         guard let identity, let receiver, let engine = driver?.engine else { return nil }
         return DiscoveredNode(
             member: identity.member, cluster: identity.cluster, address: "memory:\(identity.member.id)",
@@ -16,7 +16,7 @@ extension SimulatedProcess {
 
 extension ClusterCore {
     /// Returns the answers that a process gets from the listed nodes.
-    func probe(_ listed: some Sequence<SimulatedNode>, from process: SimulatedProcess) -> [DiscoveredNode] {
+    package func probe(_ listed: some Sequence<SimulatedNode>, from process: SimulatedProcess) -> [DiscoveredNode] {
         let own = process.node.index
         return listed.filter { network.isOpen(own, $0.index) && network.isOpen($0.index, own) }
             .compactMap { $0.process?.discoveredNode }
@@ -78,7 +78,7 @@ extension SimulationPlan {
 }
 
 extension ClusterOptions {
-    mutating func enableAutopilot(voters: ClosedRange<Int>, deadAfter: Duration) {
+    package mutating func enableAutopilot(voters: ClosedRange<Int>, deadAfter: Duration) {
         autopilot = AutopilotOptions(voters: voters, deadAfter: deadAfter)
         autopilot?.stabilization = .seconds(1)
         autopilot?.backoff = .seconds(3)

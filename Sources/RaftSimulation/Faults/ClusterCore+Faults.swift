@@ -3,7 +3,7 @@ import RaftMembership
 
 // The start and end of each fault.
 extension ClusterCore {
-    func strike(_ fault: PlannedFault) {
+    package func strike(_ fault: PlannedFault) {
         world.trace.record(world.now, .fault("\(fault)"))
         let node = nodes[fault.node]
         let leader = nodes.first(where: \.isLeader) ?? node
@@ -69,7 +69,7 @@ extension ClusterCore {
 
     // MARK: Processes
 
-    func crash(_ node: SimulatedNode, restartAfter span: UInt64) {
+    package func crash(_ node: SimulatedNode, restartAfter span: UInt64) {
         crash(node)
         restart(node, after: span)
     }
@@ -194,7 +194,7 @@ extension ClusterCore {
         endNetworkFault(after: 5 * timeout / 2)
     }
 
-    func endNetworkFault(after span: UInt64) {
+    package func endNetworkFault(after span: UInt64) {
         endFault(after: span) { [unowned self] in
             network.heal()
             // A fault may end after all faults were ended.
@@ -204,11 +204,11 @@ extension ClusterCore {
         }
     }
 
-    func isolate(_ node: SimulatedNode) {
+    package func isolate(_ node: SimulatedNode) {
         for other in nodes where other !== node { cutBothWays(node.index, other.index) }
     }
 
-    func cutBothWays(_ first: Int, _ second: Int) {
+    package func cutBothWays(_ first: Int, _ second: Int) {
         network.cut(first, second)
         network.cut(second, first)
     }

@@ -50,7 +50,7 @@ extension ClusterCore {
     }
 
     /// Starts a lasting fault at a node, or on its link to another one.
-    func hold(_ fault: FaultKind, at node: SimulatedNode, and other: SimulatedNode) {
+    package func hold(_ fault: FaultKind, at node: SimulatedNode, and other: SimulatedNode) {
         world.trace.record(world.now, .fault("lasting \(fault) of node \(node.id) and \(other.id)"))
         switch fault {
         case .hungMachine: if !options.appliesInline { node.hungQueues += [.machine, .read] }
@@ -90,7 +90,7 @@ extension ClusterCore {
 
 extension ClusterOptions {
     /// Lets one script in three test the claims about health, with a health limit that keeps the run short.
-    mutating func mayTestClaims(seed: UInt64) {
+    package mutating func mayTestClaims(seed: UInt64) {
         var random = SeededRandom(seed: seed, of: .plan)
         guard random.chance(333) else { return }
         features.insert(.claims)

@@ -104,7 +104,7 @@ extension ClusterCore {
     }
 
     /// Returns the number of a build that no node has run yet.
-    func makeBuild() -> UInt32 {
+    package func makeBuild() -> UInt32 {
         latestBuild += 1
         return latestBuild
     }

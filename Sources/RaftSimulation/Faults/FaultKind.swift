@@ -86,6 +86,16 @@ public struct PlannedFault: Hashable, Sendable, CustomStringConvertible {
     /// Random bits for choices that depend on the kind.
     var salt: UInt64
 
+    package init(number: Int, at: UInt64, kind: FaultKind, node: Int, other: Int, span: UInt64, salt: UInt64) {
+        self.number = number
+        self.at = at
+        self.kind = kind
+        self.node = node
+        self.other = other
+        self.span = span
+        self.salt = salt
+    }
+
     public var description: String {
         "#\(number) at \(at / 1_000_000) ms: \(kind.rawValue) of node \(node + 1) and \(other + 1), "
             + "for \(span / 1_000_000) ms"

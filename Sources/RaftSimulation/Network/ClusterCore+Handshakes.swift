@@ -36,7 +36,7 @@ extension ClusterCore {
     }
 
     /// Tells each process about changes among the namesakes that it is in contact with (rule M9).
-    func reportNamesakes() {
+    package func reportNamesakes() {
         for node in nodes {
             guard let process = node.process, let own = process.identity else { continue }
             let namesakes = nodes.compactMap { other -> Namesake? in

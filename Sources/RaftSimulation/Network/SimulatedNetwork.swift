@@ -19,7 +19,7 @@ final class Delivery {
 }
 
 /// A network that loses, duplicates, delays and reorders messages, with cut, clogged and narrow links.
-final class SimulatedNetwork {
+package final class SimulatedNetwork {
     struct Weather: Sendable {
         /// The delay of a message, in nanoseconds.
         var delay: ClosedRange<UInt64> = 100_000...2_000_000
@@ -62,7 +62,7 @@ final class SimulatedNetwork {
         usesCodec = seed % 10 == 0
     }
 
-    func isOpen(_ from: Int, _ to: Int) -> Bool { !links[from * count + to].isCut }
+    package func isOpen(_ from: Int, _ to: Int) -> Bool { !links[from * count + to].isCut }
 
     func cut(_ from: Int, _ to: Int) {
         if from != to { links[from * count + to].isCut = true }

@@ -12,7 +12,7 @@ package struct DiskImage: Sendable {
     /// The bodies of complete snapshots.
     private(set) var bodies: [SnapshotID: [UInt8]] = [:]
     /// The snapshot that is being received.
-    var part: (id: SnapshotID, bytes: [UInt8], process: Int)?
+    package var part: (id: SnapshotID, bytes: [UInt8], process: Int)?
     /// The entries of the log in consecutive batches.
     private var batches: [EntryBatch] = []
     /// Entries whose bytes have been corrupted.
@@ -32,7 +32,7 @@ package struct DiskImage: Sendable {
     package var last: LogID { terms.last }
 
     var logBytes: Int { batches.reduce(0) { $0 + $1.byteCount } }
-    var bodyBytes: Int { bodies.values.reduce(part?.bytes.count ?? 0) { $0 + $1.count } }
+    package var bodyBytes: Int { bodies.values.reduce(part?.bytes.count ?? 0) { $0 + $1.count } }
 
     mutating func finish(_ snapshot: SnapshotID, _ bytes: [UInt8]) {
         bodies[snapshot] = bytes

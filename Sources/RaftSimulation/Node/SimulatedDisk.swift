@@ -1,10 +1,10 @@
-import RaftCore
+package import RaftCore
 import RaftMembership
 import RaftTesting
 
 /// A disk with delays and faults. Its contents survive the processes that use it.
-final class SimulatedDisk {
-    var image = DiskImage()
+package final class SimulatedDisk {
+    package var image = DiskImage()
     /// The files of a user's own storage.
     let files = SimulatedFiles()
     /// The state of a state machine that keeps it on disk. It is apart from the data, and may survive its loss.
@@ -31,19 +31,24 @@ final class SimulatedDisk {
     var failsNextSync = false
     var isFull = false
     /// The size of a disk that the log, the snapshot files and the state share; nil if only faults fill it.
-    var capacity: Capacity?
+    package var capacity: Capacity?
     /// Older images that an operator may restore by mistake.
     private(set) var copies: [Copy] = []
     var random: SeededRandom
 
-    struct Capacity {
-        var total: Int
+    package struct Capacity {
+        package var total: Int
         /// The bytes that the state takes.
         var state: Int
+
+        package init(total: Int, state: Int) {
+            self.total = total
+            self.state = state
+        }
     }
 
     /// The space on a disk with a `capacity`.
-    var measuredSpace: DiskSpace? {
+    package var measuredSpace: DiskSpace? {
         guard let capacity else { return nil }
         var space = DiskSpace(
             total: capacity.total, available: capacity.total - capacity.state - image.logBytes - image.bodyBytes)

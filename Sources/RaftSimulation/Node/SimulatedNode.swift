@@ -1,12 +1,12 @@
 import RaftCore
-import RaftMembership
+package import RaftMembership
 import RaftMemory
 import RaftTesting
 
 /// A simulated node: its running process, and the state that survives restarts.
 ///
 /// Unchecked, because a simulation is confined to one thread.
-final class SimulatedNode: @unchecked Sendable {
+package final class SimulatedNode: @unchecked Sendable {
     /// The way in which the last process terminated, if the simulator did not end it.
     enum Fate: Equatable {
         case fine
@@ -14,15 +14,15 @@ final class SimulatedNode: @unchecked Sendable {
         case stopped(String)
     }
 
-    let index: Int
-    private(set) var id: NodeID
-    let disk: SimulatedDisk
+    package let index: Int
+    package private(set) var id: NodeID
+    package let disk: SimulatedDisk
     /// The mark. It is kept apart from the data, so that it survives their loss (rule M10).
     let mark = MemoryMarkStore()
     var clock: SimulatedClock
     var random: SeededRandom
-    var process: SimulatedProcess?
-    var starts = 0
+    package var process: SimulatedProcess?
+    package var starts = 0
     var fate = Fate.fine
     var pausedUntil: Instant?
     /// Whether its host can open connections. It accepts those of others in any case.
@@ -42,9 +42,9 @@ final class SimulatedNode: @unchecked Sendable {
     /// The number of further faults to cause while its log is being repaired.
     var troubles = 0
     /// The defect of the program that it runs; nil if the program has none.
-    var defect: MachineDefect?
+    package var defect: MachineDefect?
     /// The number of the build with which its next process starts. A corrected program has another one.
-    var build: UInt32 = 1
+    package var build: UInt32 = 1
     /// The executable of its last process.
     var lastExecutable: UInt32?
     /// The number of the library with which its next process starts, if the run simulates libraries (rule C17).
@@ -81,7 +81,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// The end of its durable log as a leader, and the time since which a quorum without it is known to have more.
     var outpaced: (term: Term, flushed: LogIndex, since: Instant)?
     /// The last entry that its state machine has applied or restored in this run.
-    var applied = LogIndex.zero
+    package var applied = LogIndex.zero
     /// Whether any of its state machines has ever applied or restored anything.
     var hasApplied = false
     /// The state that was last read from a snapshot and will soon replace the state machine's.
@@ -89,7 +89,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// The end of its log before the writes in progress, which may cut it.
     var held = LogIndex.zero
     /// The position of its state machine, including a restore in progress.
-    var reached: LogIndex { max(applied, restored) }
+    package var reached: LogIndex { max(applied, restored) }
     /// The time when a message from each node last arrived here, by index.
     var heardFrom: [Instant]
 
@@ -103,10 +103,10 @@ final class SimulatedNode: @unchecked Sendable {
     }
 
     /// Takes an automatic id that this node has never had.
-    func drawID() { id = NodeID(id.rawValue + 1 << 32) }
+    package func drawID() { id = NodeID(id.rawValue + 1 << 32) }
 
     /// Schedules the jobs of the queues that have hung.
-    func resumeQueues() {
+    package func resumeQueues() {
         hungQueues = []
         for (queue, job) in process?.hungJobs ?? [] {
             queue.schedule(job)
@@ -118,11 +118,11 @@ final class SimulatedNode: @unchecked Sendable {
     func keepCopy() { disk.keepCopy(mark: mark.stored) }
 
     var term: Term { process?.driver?.engine.term ?? .zero }
-    var isUp: Bool { process != nil }
+    package var isUp: Bool { process != nil }
     /// Whether it runs and has not stopped itself.
     var isWorking: Bool { process?.driver.map { !$0.engine.hasFailed } ?? false }
-    var isLeader: Bool { process?.driver?.engine.role == .leader && isWorking }
-    var member: Member? { process?.driver?.engine.member ?? disk.image.hardState?.member }
+    package var isLeader: Bool { process?.driver?.engine.role == .leader && isWorking }
+    package var member: Member? { process?.driver?.engine.member ?? disk.image.hardState?.member }
 }
 
 extension NodeID {
@@ -131,7 +131,7 @@ extension NodeID {
 }
 
 /// A defect of a program: its state machine fails at one command, until a corrected program is started.
-struct MachineDefect: Sendable {
+package struct MachineDefect: Sendable {
     /// Whether the state machine crashes there, and does not throw an error.
     let isFatal: Bool
     /// The command at which it fails; nil for the next one.
@@ -139,7 +139,12 @@ struct MachineDefect: Sendable {
     /// The number of crashes.
     var crashes = 0
     /// The index of the command; nil until the state machine has come to one.
-    var index: LogIndex?
+    package var index: LogIndex?
+
+    package init(isFatal: Bool, command: [UInt8]? = nil) {
+        self.isFatal = isFatal
+        self.command = command
+    }
 }
 
 enum Corruption: String, Sendable {

@@ -1,15 +1,15 @@
-import RaftCore
+package import RaftCore
 import RaftMembership
 import RaftTesting
 
 /// One process of a simulated node, from its start to its end. Events that it scheduled end with it.
 ///
 /// Unchecked, because a simulation is confined to one thread.
-final class SimulatedProcess: @unchecked Sendable {
-    let node: SimulatedNode
-    let number: Int
+package final class SimulatedProcess: @unchecked Sendable {
+    package let node: SimulatedNode
+    package let number: Int
     let cluster: ClusterCore
-    private(set) var isDead = false
+    package private(set) var isDead = false
     /// Whether it handles received messages yet.
     var hasBegun = false
     /// The number of effects that remain before the process is killed; nil if no crash is planned.
@@ -21,10 +21,10 @@ final class SimulatedProcess: @unchecked Sendable {
     var storageQueue: SimulatedStorageQueue?
     /// The jobs that wait on the node's `hungQueues`, oldest first.
     var hungJobs: [(queue: SimulatedQueue, job: any Job)] = []
-    var driver: Driver?
+    package var driver: Driver?
     var receiver: (any TransportReceiver)?
     /// The identity that its transport shows to peers.
-    var identity: NodeIdentity?
+    package var identity: NodeIdentity?
     /// The nodes that its transport connects to.
     var peers: [NodeID] = []
     /// The namesakes that its transport has last reported.
@@ -32,7 +32,7 @@ final class SimulatedProcess: @unchecked Sendable {
     /// The public `Raft` object, for any state machine.
     var raft: (any SupervisedNode)?
     var watch: NodeWatch?
-    var supervisor: SimulatedSupervisor?
+    package var supervisor: SimulatedSupervisor?
     /// The highest version of the state machine that its program knows.
     var knownVersion: Int
     /// The checksum of its executable.
@@ -54,7 +54,7 @@ final class SimulatedProcess: @unchecked Sendable {
     /// Whether its state machine has found corruption, and has installed no snapshot since (rule C18).
     var hasFoundCorruption = false
     /// Proposes an encoded command, for any state machine. The completion gets the error, if there is one.
-    var propose: (([UInt8], _ completion: @escaping @Sendable (RaftError?) -> Void) -> Void)?
+    package var propose: (([UInt8], _ completion: @escaping @Sendable (RaftError?) -> Void) -> Void)?
 
     /// The random source of its environment.
     var random: SeededRandom
@@ -77,8 +77,11 @@ final class SimulatedProcess: @unchecked Sendable {
         storeMakesCopies = choice.chance(500)
     }
 
+    /// Whether a command has failed in its state machine.
+    package var hasFailedCommand: Bool { watch?.failedAt != nil }
+
     /// The checks of the cluster's history; nil if the run may have several clusters.
-    var properties: SafetyProperties? {
+    package var properties: SafetyProperties? {
         cluster.options.hasOneHistory && !cluster.world.isForked ? cluster.properties : nil
     }
 

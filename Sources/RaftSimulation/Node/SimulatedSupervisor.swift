@@ -1,6 +1,6 @@
-import RaftCore
-import RaftMembership
-import RaftSupervisor
+package import RaftCore
+package import RaftMembership
+package import RaftSupervisor
 import RaftTesting
 
 /// The calls that the simulator makes on a node, for any state machine.
@@ -19,8 +19,8 @@ extension Raft: SupervisedNode {}
 /// It decides nothing. Reports are delayed and lost like messages, and files and rounds of discovery take time.
 ///
 /// Unchecked, because a simulation is confined to one thread.
-final class SimulatedSupervisor: Job, @unchecked Sendable {
-    typealias Answer = Result<Supervisor.Reply, RaftError>
+package final class SimulatedSupervisor: Job, @unchecked Sendable {
+    package typealias Answer = Result<Supervisor.Reply, RaftError>
 
     private static let gatewayName = "gateway"
 
@@ -42,9 +42,9 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
     private var callers: [UInt64: (Answer) -> Void] = [:]
     private var lastCallID: UInt64 = 0
     /// The answers to the round of discovery of the next bootstrap; nil for those of any round.
-    var answersForBootstrap: [DiscoveredNode]?
+    package var answersForBootstrap: [DiscoveredNode]?
     /// The cluster that the last round of discovery has found, if the node was empty.
-    private(set) var joinableCluster: ClusterID?
+    package private(set) var joinableCluster: ClusterID?
 
     private var core: ClusterCore { process.cluster }
     private var now: Duration { .nanoseconds(process.node.clock.time(at: core.world.now).rawValue) }
@@ -78,7 +78,7 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
     var isGatewayOpen: Bool? { gateway?.isOpen }
 
     /// Submits an operator's call. It gets no answer if the process exits.
-    func call(_ call: Supervisor.Call, completion: @escaping (Answer) -> Void = { _ in }) {
+    package func call(_ call: Supervisor.Call, completion: @escaping (Answer) -> Void = { _ in }) {
         lastCallID += 1
         callers[lastCallID] = completion
         post(.called(call, id: lastCallID))
@@ -97,7 +97,7 @@ final class SimulatedSupervisor: Job, @unchecked Sendable {
         if inbox.count == 1 { core.world.insert(.job(process, self), at: core.world.now) }
     }
 
-    func run() {
+    package func run() {
         if inbox.isEmpty {
             alarm = nil
             step(.deadline)

@@ -4,7 +4,7 @@ import RaftMembership
 // The parts of a cluster's state that phase 3 waits for, and that a failure shows.
 extension ClusterCore {
     /// The state of all nodes in one line.
-    var summary: String {
+    package var summary: String {
         nodes.map { node in
             guard let engine = node.process?.driver?.engine else {
                 if case .stopped(let reason) = node.fate { return "\(node.id) stopped: \(reason)" }

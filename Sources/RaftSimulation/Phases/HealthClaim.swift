@@ -1,11 +1,11 @@
-import RaftCore
-import RaftMembership
+package import RaftCore
+package import RaftMembership
 
 /// The claims of one node about health, at one moment.
-struct HealthClaim {
-    let node: SimulatedNode
-    let standing: Standing
-    let assessment: Assessment
+package struct HealthClaim {
+    package let node: SimulatedNode
+    package let standing: Standing
+    package let assessment: Assessment
     /// Whether `/readyz` passes.
     let isReady: Bool
     /// Whether `/readyz?voter` passes.
@@ -15,7 +15,7 @@ struct HealthClaim {
     let isOnProbation: Bool
 
     /// Reads the status of a node; nil unless it could answer.
-    init?(of node: SimulatedNode, at now: Instant) {
+    package init?(of node: SimulatedNode, at now: Instant) {
         guard let driver = node.process?.driver, node.pausedUntil ?? .origin <= now else { return nil }
         let status = driver.status(at: node.clock.time(at: now))
         self.node = node

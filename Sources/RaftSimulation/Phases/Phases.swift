@@ -1,4 +1,4 @@
-import RaftCore
+package import RaftCore
 import RaftMembership
 import RaftTesting
 
@@ -42,7 +42,7 @@ package enum PhaseException: String, CaseIterable, Sendable {
 /// Phases 2 and 3 of a run, which require progress and test the claims about health (rules H1 to H3).
 ///
 /// ``pending()`` names what a phase waits for, and it has one deadline. Only then ``unrecoverable()`` may excuse it.
-final class Phases {
+package final class Phases {
     /// The time between two looks at the cluster, and between two attempts of a probe, in nanoseconds.
     private static let step: UInt64 = 100_000_000
     /// The longest time between two samples of a node by its supervisor, in nanoseconds.
@@ -108,7 +108,7 @@ final class Phases {
     }
 
     /// Runs both phases at the end of a script.
-    static func run<Machine>(
+    package static func run<Machine>(
         on cluster: SimulatedCluster<Machine>, nodes: [SimulatedNode]? = nil, writing command: Machine.Command
     ) throws(Violation) {
         cluster.core.write = { [unowned cluster] in cluster.write(command, at: $0, completion: $1) }

@@ -205,8 +205,10 @@ final class NodeWatch: EngineProbe, MachineWatcher {
 }
 
 /// The error with which a simulated state machine fails.
-struct MachineFailure: Error, CustomStringConvertible {
-    var description: String { "the state machine was made to fail" }
+package struct MachineFailure: Error, CustomStringConvertible {
+    package init() {}
+
+    package var description: String { "the state machine was made to fail" }
 }
 
 /// A sink that counts a node's trace events in a simulation, and notices when the node stops.

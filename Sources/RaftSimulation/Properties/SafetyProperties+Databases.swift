@@ -1,10 +1,10 @@
 import RaftCore
-import RaftMembership
+package import RaftMembership
 
 // Properties of state machines that keep their states on disk (rules C13 to C15, S11).
 extension SafetyProperties {
     /// Checks that a call gets its output only when the database has committed the entry at `index` (rule C13).
-    func answered(at index: LogIndex, on process: SimulatedProcess) {
+    package func answered(at index: LogIndex, on process: SimulatedProcess) {
         checkOutput(at: index, on: process)
         guard options.isStored, !process.isDead else { return }
         let position = process.node.disk.database.committed.position

@@ -1,4 +1,4 @@
-import RaftCore
+package import RaftCore
 import RaftMembership
 
 // Properties of configurations (§6): the ones that exist, the one that a log puts in effect, and its quorums,
@@ -57,7 +57,10 @@ extension SafetyProperties {
     }
 
     /// The last committed configuration.
-    var committedConfiguration: LoggedMembership { configuration(in: committedTerms, through: lastCommitted) }
+    package var committedConfiguration: LoggedMembership { configuration(in: committedTerms, through: lastCommitted) }
+
+    /// Returns whether a committed configuration skips this entry.
+    func isSkipped(_ index: LogIndex) -> Bool { committedConfiguration.membership.audit.skips.decided.contains(index) }
 
     /// The committed configuration, and those that a leader may still commit.
     var configurationsInEffect: [Membership] {

@@ -1,4 +1,4 @@
-import RaftCore
+package import RaftCore
 import RaftMembership
 
 /// The states that have diverged in a run in which one node is made to (rule H4).
@@ -189,5 +189,5 @@ extension SafetyProperties {
 
 extension SimulatedNode {
     /// Returns whether the configuration of this node's engine quarantines it, whatever the engine concludes from that.
-    func hasVerdict(_ engine: RaftEngine) -> Bool { engine.membership.audit.isQuarantined(id) }
+    package func hasVerdict(_ engine: RaftEngine) -> Bool { engine.membership.audit.isQuarantined(id) }
 }

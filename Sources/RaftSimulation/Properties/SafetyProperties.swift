@@ -1,9 +1,9 @@
 import RaftCore
-import RaftMembership
+package import RaftMembership
 
 /// The properties that must hold at every moment of every run: those of figure 3 of the paper, and the rules. The
 /// checks see all nodes and disks at once and do not rely on the code under test.
-final class SafetyProperties {
+package final class SafetyProperties {
     /// An entry that was written somewhere, and the term of the one before.
     struct Known {
         var entry: EntryBatch
@@ -80,7 +80,7 @@ final class SafetyProperties {
         engineOptions = EngineOptions(options.raft)
     }
 
-    var lastCommitted: LogIndex { LogIndex(UInt64(committed.count)) }
+    package var lastCommitted: LogIndex { LogIndex(UInt64(committed.count)) }
 
     func assumeCommitted(_ entry: EntryBatch) {
         recordConfigurations(in: entry)

@@ -51,9 +51,9 @@ extension SimulationFailure {
 
 extension SimulationReport {
     /// Creates the report of a run that follows a script, and has no clients.
-    init(scripted core: ClusterCore, counts: [String: Int]) {
+    package init(scripted core: ClusterCore, counts: [String: Int] = [:], faults: Int = 0) {
         self.init(
-            seed: core.seed, time: core.elapsed, completedOperations: 0, unknownOperations: 0, faults: 0,
+            seed: core.seed, time: core.elapsed, completedOperations: 0, unknownOperations: 0, faults: faults,
             leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
             counts: counts.merging(core.counts, uniquingKeysWith: +), coverage: core.world.coverage)
     }
@@ -62,7 +62,7 @@ extension SimulationReport {
 extension SimulationFailure {
     /// Creates the failure of a run that follows a script.
     /// - Parameter rule: The property that is broken, unless the error names one.
-    init(scripted core: ClusterCore, _ error: any Error, rule: String) {
+    package init(scripted core: ClusterCore, _ error: any Error, rule: String) {
         let violation = error as? Violation
         self.init(
             seed: core.seed, property: violation?.property ?? rule, what: violation?.what ?? "\(error)",

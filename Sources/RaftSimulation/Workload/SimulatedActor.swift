@@ -152,8 +152,10 @@ public final class SimulatedActor<Machine: StateMachine> {
 }
 
 /// A closure that a node may call. Unchecked, because a simulation is confined to one thread.
-struct Callback<Value>: @unchecked Sendable {
+package struct Callback<Value>: @unchecked Sendable {
     let body: (Value) -> Void
 
-    func callAsFunction(_ value: Value) { body(value) }
+    package init(body: @escaping (Value) -> Void) { self.body = body }
+
+    package func callAsFunction(_ value: Value) { body(value) }
 }

@@ -1,7 +1,7 @@
-import RaftTesting
+package import RaftTesting
 
 /// The kinds of objects that have their own random numbers in a simulation.
-enum RandomOwner: UInt64 {
+package enum RandomOwner: UInt64 {
     case cluster = 1
     /// A link, identified by its ends.
     case link
@@ -37,7 +37,7 @@ enum RandomOwner: UInt64 {
 extension SeededRandom {
     /// Creates the generator of one object in a simulation. It does not depend on other objects, so leaving one out
     /// does not change the random choices of the rest.
-    init(seed: UInt64, of owner: RandomOwner, _ first: Int = 0, _ second: UInt64 = 0) {
+    package init(seed: UInt64, of owner: RandomOwner, _ first: Int = 0, _ second: UInt64 = 0) {
         self.init(seed: seed)
         for word in [owner.rawValue, UInt64(first), second] {
             self = SeededRandom(seed: next() ^ word &* 0xD6E8_FEB8_6659_FD93)

@@ -1,11 +1,11 @@
-import RaftCore
-import RaftMembership
+package import RaftCore
+package import RaftMembership
 
 /// The trace of a simulation: always as a fingerprint, and as lines of text if requested.
 ///
 /// Two runs with equal fingerprints had the same events with the same details at the same times.
-final class TraceRecorder {
-    enum Item {
+package final class TraceRecorder {
+    package enum Item {
         case lost(Envelope)
         case delivered(Envelope)
         case stepped(NodeID, EngineRole, LogID, LogIndex, Term)
@@ -24,9 +24,9 @@ final class TraceRecorder {
     private(set) var count = 0
     private let listener: ((String) -> Void)?
 
-    init(listener: ((String) -> Void)? = nil) { self.listener = listener }
+    package init(listener: ((String) -> Void)? = nil) { self.listener = listener }
 
-    func record(_ at: Instant, _ item: Item) {
+    package func record(_ at: Instant, _ item: Item) {
         count += 1
         mix(at.rawValue)
         switch item {

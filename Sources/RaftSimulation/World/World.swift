@@ -1,10 +1,10 @@
-import RaftCore
+package import RaftCore
 
 /// Simulated time: the queue of future events and the first violation.
 ///
 /// A simulation uses one thread, so nothing here is shared. The seed decides everything, so every run can be
 /// repeated.
-final class World {
+package final class World {
     enum Event {
         /// A job that a process has scheduled on one of its queues.
         case job(SimulatedProcess, any Job)
@@ -13,14 +13,14 @@ final class World {
         case call(() -> Void)
     }
 
-    private(set) var now = Instant(nanoseconds: 1_000_000_000)
+    package private(set) var now = Instant(nanoseconds: 1_000_000_000)
     private var queue = EventQueue<Event>()
     /// The first property that did not hold. No events follow it.
-    private(set) var violation: Violation?
+    package private(set) var violation: Violation?
     /// Whether restored voters have begun another history, so that the properties of the first no longer count.
     private(set) var isForked = false
-    let trace: TraceRecorder
-    var coverage = Coverage()
+    package let trace: TraceRecorder
+    package var coverage = Coverage()
     var deliver: (Delivery) -> Void = { _ in }
     /// The number of past events.
     private(set) var eventCount = 0
@@ -31,7 +31,7 @@ final class World {
 
     func insert(_ event: Event, at instant: Instant) { queue.insert(event, at: max(instant, now)) }
 
-    func after(_ span: UInt64, _ body: @escaping () -> Void) { queue.insert(.call(body), at: now + span) }
+    package func after(_ span: UInt64, _ body: @escaping () -> Void) { queue.insert(.call(body), at: now + span) }
 
     func at(_ instant: Instant, _ body: @escaping () -> Void) { insert(.call(body), at: instant) }
 
@@ -42,7 +42,7 @@ final class World {
     }
 
     /// Reports a property that does not hold. Only the first report counts.
-    func fail(_ property: String, _ what: String) {
+    package func fail(_ property: String, _ what: String) {
         guard violation == nil, !isForked else { return }
         violation = Violation(property: property, what: what, at: now)
         trace.record(now, .violation(property, what))
@@ -100,11 +100,17 @@ final class World {
 }
 
 /// A property that did not hold.
-struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
+package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
     /// The rule's id or the paper's name of the property.
     var property: String
     var what: String
     var at: Instant
 
-    var description: String { "\(property): \(what), at \(at.rawValue / 1000) µs" }
+    package init(property: String, what: String, at: Instant) {
+        self.property = property
+        self.what = what
+        self.at = at
+    }
+
+    package var description: String { "\(property): \(what), at \(at.rawValue / 1000) µs" }
 }

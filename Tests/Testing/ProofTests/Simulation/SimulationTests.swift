@@ -20,7 +20,7 @@ struct SimulationTests {
     func bootstraps() throws {
         var outcomes: Set<String> = []
         for seed: UInt64 in 1...60 { outcomes.formUnion(try SeedRun.run(seed, of: .bootstrap).counts.keys) }
-        #expect(outcomes.isSuperset(of: BootstrapSimulation.Outcome.allCases.map(\.rawValue)))
+        #expect(outcomes.isSuperset(of: try #require(SeedRun.WorkloadKind.bootstrap.outcomes)))
     }
 
     @Test(

@@ -4,6 +4,7 @@ import RaftSupervisor
 import TestHelpers
 import Testing
 
+@testable import RaftProof
 @testable import RaftSimulation
 
 @Suite("Diverged states in simulated clusters")

@@ -1,6 +1,6 @@
-package import RaftCore
+import RaftCore
 import RaftMembership
-import RaftMemory
+import RaftSimulation
 import RaftTesting
 
 /// A simulated run in which operators wipe founders and restore backups, and so risk a split brain (rules M9, M12).
@@ -9,9 +9,9 @@ import RaftTesting
 /// while `SplitBrainOracle` watches. At last the faults end, and one cluster with all its members must result.
 ///
 /// `Simulation` cannot do this, because its properties compare all logs with the history of a single cluster.
-package final class BootstrapSimulation {
+final class BootstrapSimulation {
     /// The ways in which a run ends. Many seeds together must reach each of them.
-    package enum Outcome: String, CaseIterable, Sendable {
+    enum Outcome: String, CaseIterable, Sendable {
         /// The wiped founders have rejoined their cluster, and vote again.
         case foundersRejoined
         /// The survivors are no quorum, and the wiped founders have formed no cluster.
@@ -24,7 +24,6 @@ package final class BootstrapSimulation {
 
     private static let second: UInt64 = 1_000_000_000
 
-    private let seed: UInt64
     private let cluster: SimulatedCluster<RegisterMachine>
     private let core: ClusterCore
     private var oracle: SplitBrainOracle
@@ -36,8 +35,7 @@ package final class BootstrapSimulation {
     private var faults = 0
 
     /// - Parameter options: The options of every node.
-    package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
-        self.seed = seed
+    init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
         random = SeededRandom(seed: seed, of: .administrator)
         var layout = ClusterOptions()
         layout.nodes = random.pick([3, 5])
@@ -62,19 +60,13 @@ package final class BootstrapSimulation {
     }
 
     /// Runs the simulation.
-    package func run() throws(SimulationFailure) -> SimulationReport {
+    func run() throws(SimulationFailure) -> SimulationReport {
         do {
             let original = try growCluster()
             let outcome = random.chance(500) ? try wipeFounders(of: original) : try restoreBackup(of: original)
-            return SimulationReport(
-                seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: faults,
-                leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
-                counts: core.counts.merging([outcome.rawValue: 1], uniquingKeysWith: +), coverage: core.world.coverage)
+            return SimulationReport(scripted: core, counts: [outcome.rawValue: 1], faults: faults)
         } catch {
-            let violation = error as? Violation
-            throw SimulationFailure(
-                seed: seed, property: violation?.property ?? "restore", what: violation?.what ?? "\(error)",
-                at: cluster.now, faults: [], end: 0, fingerprint: core.world.trace.fingerprint)
+            throw SimulationFailure(scripted: core, error, rule: "restore")
         }
     }
 
@@ -119,7 +111,9 @@ package final class BootstrapSimulation {
         let hasSurvivors = random.chance(500)
         for node in core.nodes where node === first || !hasSurvivors || random.chance(node.index < listed ? 900 : 300) {
             wipe(node)
-            if node === first || restoresAll && node.index < listed { try restore(backup, on: node) }
+            if node === first || restoresAll && node.index < listed {
+                try core.restore(backup, on: node, using: &random)
+            }
         }
         let restored = first.disk.image.hardState?.cluster
         try runFaults(around: first)
@@ -186,36 +180,16 @@ package final class BootstrapSimulation {
     private func wipe(_ node: SimulatedNode) {
         core.world.trace.record(core.world.now, .fault("node \(node.id) is wiped"))
         core.crash(node, restartAfter: random.next(in: 1...3 * Self.second))
-        node.disk.replace(with: DiskImage(), SimulatedFiles.State())
-        node.mark.stored = nil
+        core.erase(node)
         faults += 1
     }
 
-    private func takeBackup() throws -> (snapshot: Snapshot, body: any SnapshotReader) {
+    private func takeBackup() throws -> ClusterCore.Backup {
         let disk = core.nodes[0].disk
         try retry("no snapshot is taken", until: { _ in disk.image.snapshot != nil }) { [core] _ in
             core.askForSnapshot(core.nodes[0], compacts: false)
         }
-        guard let snapshot = disk.image.snapshot, let process = core.nodes[0].process else {
-            throw StorageError(.missing, "there is no snapshot")
-        }
-        return (snapshot, try SimulatedSnapshots(process: process).open(snapshot.id))
-    }
-
-    /// Restores a backup on a stopped node, with the code that `raftd restore` uses.
-    private func restore(_ backup: (snapshot: Snapshot, body: any SnapshotReader), on node: SimulatedNode) throws {
-        core.world.trace.record(core.world.now, .fault("a backup is restored on node \(node.id)"))
-        let process = SimulatedProcess(
-            node: node, number: 0, cluster: core, random: random.fork(), machineRandom: random.fork())
-        let storage = SimulatedStorage(process: process, own: nil)
-        let recovery = try ClusterRecovery(
-            of: StorageProvider(mark: node.mark) { _ in storage }, node: node.id, cluster: "simulation")
-        defer { recovery.close() }
-        let beginning = ClusterRecovery.Beginning(
-            cluster: ClusterID(high: 2, low: random.next()), addresses: ["memory:\(node.id)"], wallClock: .zero)
-        try recovery.restore(
-            backup.snapshot, from: backup.body, into: WatchedMachine(RegisterMachine(), watcher: nil, isInline: false),
-            as: beginning)
+        return try core.openBackup(of: core.nodes[0])
     }
 
     // MARK: Time

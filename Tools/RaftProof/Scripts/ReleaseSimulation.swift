@@ -1,5 +1,6 @@
-package import RaftCore
+import RaftCore
 import RaftMembership
+import RaftSimulation
 import RaftSupervisor
 import RaftTesting
 
@@ -7,9 +8,9 @@ import RaftTesting
 ///
 /// A careless release must never halt or change the other nodes, and its rollback must heal without a command while
 /// the right state has a majority. A correct one must never be stopped (rules H7, T4).
-package final class ReleaseSimulation: AuditSimulation {
+final class ReleaseSimulation: AuditSimulation {
     /// The stories of a run. Many seeds together must reach each of them.
-    package enum Outcome: String, CaseIterable, Sendable {
+    enum Outcome: String, CaseIterable, Sendable {
         /// The usual command has another effect.
         case changedApply
         /// A rare command has another effect, and comes when one or two of three voters are upgraded.
@@ -41,7 +42,7 @@ package final class ReleaseSimulation: AuditSimulation {
     private var oldMembers: [SimulatedNode] { members.filter { node in !upgraded.contains { $0 === node } } }
 
     /// - Parameter options: The options of every node.
-    package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
+    init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
         var random = SeededRandom(seed: seed, of: .administrator, 1)
         outcome = random.pick(Outcome.allCases)
         var layout = ClusterOptions()
@@ -54,7 +55,7 @@ package final class ReleaseSimulation: AuditSimulation {
     }
 
     /// Runs the simulation.
-    package func run() throws(SimulationFailure) -> SimulationReport {
+    func run() throws(SimulationFailure) -> SimulationReport {
         try run(outcome.rawValue) {
             monitorUnaffectedMembers()
             try wait(otherwise: "no release is established") { audit.establishedRelease != nil }

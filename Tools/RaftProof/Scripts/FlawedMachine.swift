@@ -1,4 +1,5 @@
 import RaftCore
+import RaftSimulation
 
 /// A state machine whose state gets a flaw from a command with the number of its host, or from a careless release.
 struct FlawedMachine: StateMachine, SnapshotView {

@@ -1,5 +1,6 @@
-package import RaftCore
+import RaftCore
 import RaftMembership
+import RaftSimulation
 import RaftSupervisor
 import RaftTesting
 
@@ -7,9 +8,9 @@ import RaftTesting
 ///
 /// A corrected program can run the command, which leaves a mark in its state. In the end, all states have that mark
 /// or none has.
-package final class PoisonSimulation {
+final class PoisonSimulation {
     /// The stories of a run. Many seeds together must reach each of them.
-    package enum Outcome: String, CaseIterable, Sendable {
+    enum Outcome: String, CaseIterable, Sendable {
         /// The entry is skipped amid faults, although a member gets a corrected program after its promise.
         case skipped
         /// The decision is lost with its leader, and the operator cancels the request.
@@ -36,7 +37,7 @@ package final class PoisonSimulation {
     private var leader: SimulatedCluster<MarkedMachine>.Node? { cluster.leader.flatMap(cluster.raft) }
 
     /// - Parameter options: The options of every node.
-    package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
+    init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
         random = SeededRandom(seed: seed, of: .administrator)
         outcome = random.pick(Outcome.allCases)
         var layout = ClusterOptions()
@@ -53,7 +54,7 @@ package final class PoisonSimulation {
     }
 
     /// Runs the simulation.
-    package func run() throws(SimulationFailure) -> SimulationReport {
+    func run() throws(SimulationFailure) -> SimulationReport {
         do {
             try retry(otherwise: "nothing commits", until: { core.properties.lastCommitted > 8 }) { write() }
             try cluster.run(for: Self.second)
@@ -196,7 +197,7 @@ package final class PoisonSimulation {
     /// Starts the nodes that are down, and restarts those in which the command has failed in memory.
     private func restartNodes() {
         for node in core.nodes {
-            if node.process?.watch?.failedAt != nil, !core.options.isStored {
+            if node.process?.hasFailedCommand == true, !core.options.isStored {
                 core.crash(node)
             }
             core.start(node)
@@ -242,11 +243,6 @@ package final class PoisonSimulation {
     private func violation(_ what: String) -> Violation {
         Violation(property: "C22", what: "\(what): \(skips): \(core.summary)", at: core.world.now)
     }
-}
-
-extension SafetyProperties {
-    /// Returns whether a committed configuration skips this entry.
-    func isSkipped(_ index: LogIndex) -> Bool { committedConfiguration.membership.audit.skips.decided.contains(index) }
 }
 
 /// A state machine that remembers whether it has run one command.

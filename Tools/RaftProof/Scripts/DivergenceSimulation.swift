@@ -1,12 +1,13 @@
-package import RaftCore
+import RaftCore
 import RaftMembership
+import RaftSimulation
 import RaftSupervisor
 import RaftTesting
 
 /// A simulated run in which the state of one member silently diverges, in memory or on disk (rule H4).
-package final class DivergenceSimulation: AuditSimulation {
+final class DivergenceSimulation: AuditSimulation {
     /// The stories of a run. Many seeds together must reach each of them.
-    package enum Outcome: String, CaseIterable, Sendable {
+    enum Outcome: String, CaseIterable, Sendable {
         /// The member is repaired amid crashes and partitions.
         case followerRepaired, leaderRepaired
         /// The member loses its log during the quarantine, and returns as a new incarnation.
@@ -26,7 +27,7 @@ package final class DivergenceSimulation: AuditSimulation {
     /// - Parameters:
     ///   - options: The options of every node.
     ///   - story: The story to play; nil lets the seed choose.
-    package init(seed: UInt64, options: RaftOptions, story: Outcome? = nil, trace: ((String) -> Void)? = nil) throws {
+    init(seed: UInt64, options: RaftOptions, story: Outcome? = nil, trace: ((String) -> Void)? = nil) throws {
         var random = SeededRandom(seed: seed, of: .administrator, 1)
         let outcome = story ?? random.pick(Outcome.allCases)
         self.outcome = outcome
@@ -45,7 +46,7 @@ package final class DivergenceSimulation: AuditSimulation {
     }
 
     /// Runs the simulation.
-    package func run() throws(SimulationFailure) -> SimulationReport {
+    func run() throws(SimulationFailure) -> SimulationReport {
         try run(outcome.rawValue) {
             try play()
             try require(!audit.verdicts.isEmpty, "no warning remains")

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftSimulation
 import RaftSupervisor
 import RaftTesting
 
@@ -7,7 +8,7 @@ import RaftTesting
 ///
 /// A wrong state carries a flaw, which its reads, outputs and snapshots show. Clients use all members all the time, and
 /// none may see the flaw on a node that has once stored its verdict (rule H4).
-package class AuditSimulation {
+class AuditSimulation {
     static let second: UInt64 = 1_000_000_000
     private static let faults: [FaultKind] = [
         .crash, .crashLeader, .crashAtEffect, .crashAtEffect, .crashAll, .restart, .pause, .partition,

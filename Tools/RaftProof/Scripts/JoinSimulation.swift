@@ -1,5 +1,6 @@
-package import RaftCore
+import RaftCore
 import RaftMembership
+import RaftSimulation
 import RaftTesting
 
 /// A simulated run in which a node joins with a large state on disk, over a narrow link, under load (rule S13).
@@ -7,9 +8,9 @@ import RaftTesting
 /// The link is at least twice as fast as the writes. The seed decides whether the disks are large enough. If they are,
 /// the node must catch up with one snapshot. If not, the leader must give up before its disk is low, say why, and back
 /// off. It must stay the leader in any case.
-package final class JoinSimulation {
+final class JoinSimulation {
     /// The ways in which a run ends. Many seeds together must reach each of them.
-    package enum Outcome: String, CaseIterable, Sendable {
+    enum Outcome: String, CaseIterable, Sendable {
         /// The node has joined with one snapshot: undisturbed, or although it was restarted during the transfer.
         case joined, joinedAfterRestart
         /// The node has joined only when the writes had stopped, or when its own disk was enlarged.
@@ -19,7 +20,6 @@ package final class JoinSimulation {
     private static let second: UInt64 = 1_000_000_000
     private static let stateBytes = SlotMachine.slots * SlotMachine.slotBytes
 
-    private let seed: UInt64
     private let outcome: Outcome
     private let cluster: SimulatedCluster<SlotMachine>
     private let core: ClusterCore
@@ -38,8 +38,7 @@ package final class JoinSimulation {
     private var aborted: RaftStatus.AbortedTransfers? { leader?.abortedTransfers(to: joiner.id) }
 
     /// - Parameter options: The options of every node.
-    package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
-        self.seed = seed
+    init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
         random = SeededRandom(seed: seed, of: .administrator)
         outcome = random.pick(Outcome.allCases)
         var layout = ClusterOptions()
@@ -78,7 +77,7 @@ package final class JoinSimulation {
     }
 
     /// Runs the simulation.
-    package func run() throws(SimulationFailure) -> SimulationReport {
+    func run() throws(SimulationFailure) -> SimulationReport {
         do {
             try addNode()
             try join()
@@ -183,7 +182,7 @@ package final class JoinSimulation {
 }
 
 /// A state of constant size, in which each command overwrites one slot.
-struct SlotMachine: StateMachine, SnapshotView {
+private struct SlotMachine: StateMachine, SnapshotView {
     struct Command {
         let slot: Int
         let value: UInt8

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftSimulation
 
 /// Checks that no cluster starts to serve, after a bootstrap or after a restore that lists other members, while a node
 /// with another identity has been connected throughout its wait (rules M9, M12).

@@ -1,6 +1,6 @@
-package import RaftCore
+import RaftCore
 import RaftMembership
-import RaftMemory
+import RaftSimulation
 import RaftSupervisor
 import RaftTesting
 
@@ -9,7 +9,7 @@ import RaftTesting
 ///
 /// Discovery is incomplete and lists the hosts of the other cluster too, and operators make mistakes. The hosts of one
 /// cluster must never have two identities. `Simulation` cannot check this, because it has a single history.
-package final class DiscoverySimulation {
+final class DiscoverySimulation {
     /// The way in which discovery lists the other cluster.
     private enum Overlap {
         /// Some rounds have one of its nodes.
@@ -19,10 +19,9 @@ package final class DiscoverySimulation {
     }
 
     /// The key of `SimulationReport.counts` for a member that has rejoined beside an old volume.
-    package static let rejoined = "rejoinBesideOldVolume"
+    static let rejoined = "rejoinBesideOldVolume"
     private static let second: UInt64 = 1_000_000_000
 
-    private let seed: UInt64
     private let cluster: SimulatedCluster<RegisterMachine>
     private let core: ClusterCore
     private var random: SeededRandom
@@ -36,8 +35,7 @@ package final class DiscoverySimulation {
     private var faults = 0
 
     /// - Parameter options: The options of every node.
-    package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
-        self.seed = seed
+    init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
         random = SeededRandom(seed: seed, of: .administrator)
         var layout = ClusterOptions()
         layout.nodes = 7
@@ -60,7 +58,7 @@ package final class DiscoverySimulation {
     }
 
     /// Runs the simulation.
-    package func run() throws(SimulationFailure) -> SimulationReport {
+    func run() throws(SimulationFailure) -> SimulationReport {
         do {
             try form()
             try injectOperatorErrors()
@@ -69,15 +67,9 @@ package final class DiscoverySimulation {
             try replaceHosts()
             if random.chance(500) { try random.chance(500) ? keepReadReplica() : hangDisk() }
             try Phases.run(on: cluster, nodes: hosts, writing: .write(key: 0, value: 0))
-            return SimulationReport(
-                seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: faults,
-                leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
-                counts: core.counts, coverage: core.world.coverage)
+            return SimulationReport(scripted: core, faults: faults)
         } catch {
-            let violation = error as? Violation
-            throw SimulationFailure(
-                seed: seed, property: violation?.property ?? "discovery", what: violation?.what ?? "\(error)",
-                at: cluster.now, faults: [], end: 0, fingerprint: core.world.trace.fingerprint)
+            throw SimulationFailure(scripted: core, error, rule: "discovery")
         }
     }
 
@@ -240,8 +232,7 @@ package final class DiscoverySimulation {
     private func wipe(_ node: SimulatedNode) {
         core.world.trace.record(core.world.now, .fault("the host of node \(node.id) is replaced"))
         core.crash(node, restartAfter: random.next(in: 1...2 * Self.second))
-        node.disk.replace(with: DiskImage(), SimulatedFiles.State())
-        node.mark.stored = nil
+        core.erase(node)
         faults += 1
     }
 
