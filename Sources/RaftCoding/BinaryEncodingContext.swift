@@ -20,8 +20,8 @@ final class BinaryEncodingContext {
         var outerDeferredCount = 0
     }
 
-    // Accesses to these never overlap, because only this module's code runs during one. The checks took a third of the
-    // time.
+    // Accesses to these never overlap, because only this module's code runs during one. The checks would take a third
+    // of the time.
     @exclusivity(unchecked) private(set) var bytes = EncodingBuffer()
     /// The innermost open value. Those around it are saved in the calls that encode their parts.
     @exclusivity(unchecked) private var frame = Frame(start: 0)

@@ -3,8 +3,8 @@
 import RaftMembership
 import Testing
 
-/// Bugs that random runs found, each as a short sequence of messages.
-@Suite("Bugs that must not come back")
+/// Situations that few random runs reach, each as a short sequence of messages.
+@Suite("Rare orders of messages")
 struct RegressionTests {
     @Test("A founder whose first entry is not durable yet does not campaign, and names its cluster to no node (M9)")
     func noCampaignBeforeFormationIsDurable() throws {

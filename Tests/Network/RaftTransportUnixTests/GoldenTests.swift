@@ -7,7 +7,7 @@ import Testing
 @testable import RaftCore
 @testable import RaftTransportUnix
 
-/// Compares the encoding with golden files. The first ones were made from `WireFormat.md` by an independent program.
+/// Compares the encoding with golden files. They have the bytes that `WireFormat.md` specifies.
 @Suite("Frames have the documented bytes")
 struct GoldenTests {
     /// Checks an encoding against its golden file.

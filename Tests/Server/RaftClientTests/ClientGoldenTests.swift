@@ -7,8 +7,7 @@ import Testing
 @testable import ClientTestHelpers
 @testable import RaftClient
 
-/// Compares the encoding with golden files. The first ones were made from `ClientProtocol.md` by an independent
-/// program.
+/// Compares the encoding with golden files. They have the bytes that `ClientProtocol.md` specifies.
 @Suite("The client protocol has the documented bytes")
 struct ClientGoldenTests {
     static let id: UInt64 = 0x0807_0605_0403_0201

@@ -3,7 +3,7 @@ package import RaftMembership
 
 /// The volatile state of a leader. It is reset on loss of leadership, after all pending calls are completed.
 ///
-/// Other nodes have an empty value, and not nil: testing an optional of this size cost 3 % of a write.
+/// Other nodes have an empty value, and not nil: testing an optional of this size would cost 3 % of a write.
 package struct Leadership: Hashable, Sendable {
     /// The index of the no-op that this leader appended at the start of its term (rule C8).
     let termStart: LogIndex

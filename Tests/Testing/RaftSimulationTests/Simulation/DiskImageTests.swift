@@ -22,7 +22,7 @@ struct DiskImageTests {
 
     @Test("Repairs of several entries may have another term than the corrupt ones had (D3)")
     func otherTerms() throws {
-        // In short seed 5012785, each entry was compared with those after it.
+        // A repaired entry must not be compared with the later ones that the same write replaces.
         var image = try corrupt([1, 2, 2, 2], at: 2, 3, 4)
         try image.write(StorageBatch(repairs: entries([3, 3, 3], from: 2)))
         #expect(image.firstCorruption == nil && (1...4).map { image.term(at: LogIndex($0)) } == [1, 3, 3, 3])
