@@ -5,6 +5,9 @@ package import RaftMembership
 ///
 /// It is a pure function of one node's view. The level and the failure tolerance come from the leader's assessment.
 /// Problems only explain that, or forecast a failure: they can lower the level, and never raise it (rule H6).
+///
+/// The supervisor never calls it. It is in this module because the simulator's operator follows its advice too, and the
+/// simulator must not depend on the sockets of `RaftClient`.
 package struct Diagnosis: Sendable {
     package enum Level: String, Sendable {
         /// The assessment is healthy, and no problem needs an operator.
