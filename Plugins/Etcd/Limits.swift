@@ -1,7 +1,7 @@
 #if Etcd
 import NIOCore
 
-/// The bounds on what clients can make the gateway hold. The README explains what happens at each.
+/// The bounds on what clients can make the gateway hold. `Limits.md` explains what happens at each.
 struct Limits: Sendable {
     /// The number of open calls of one connection, and of all connections.
     var callsOfConnection = 4096
@@ -24,9 +24,12 @@ struct Limits: Sendable {
     var reducedReplyBytes: Int { replyBytes / 16 }
     /// The encoded size of all unfinished lists but the oldest. See ``UnfinishedLists``.
     var unfinishedBytes = 64 << 20
+    /// The number of unfinished lists of one connection. With two, one list can overtake another, and a burst leaves
+    /// memory for other clients.
+    var listsOfConnection = 2
     /// The size of the events of one revision for one watch.
     var revisionBytes = 32 << 20
-    /// The memory for watches. Each counts with its span and 512 bytes.
+    /// The memory for watches. Each counts with its span and ``Limits/watchOverhead``.
     var watchBytesOfConnection = 48 << 20
     var watchBytes = 96 << 20
     /// The maximum number of pipelined HTTP/1 requests.
@@ -45,8 +48,16 @@ struct Limits: Sendable {
     var timeout = TimeAmount.seconds(7)
     /// The time in which a request must be complete, and in which a client at its limit must read something.
     var stall = TimeAmount.seconds(30)
+    /// The time in which a client must read something while the unsent replies of all connections are at their limit.
+    /// It is short, because the large replies of other clients wait meanwhile.
+    var stallAtCapacity = TimeAmount.seconds(2)
     /// The time after which an HTTP/1 connection without requests is closed.
     var idle = TimeAmount.minutes(10)
+
+    /// The estimated memory of a call beside its requests, so that empty calls count too.
+    static var callOverhead: Int { 2048 }
+    /// The estimated memory of a watch beside its span.
+    static var watchOverhead: Int { 512 }
 
     /// Returns the part of a common limit that may be filled when a connection asks for more memory.
     ///

@@ -7,12 +7,41 @@ import RaftMembership
 // the next checkpoint. If that checkpoint did not fit, the write-ahead log could never be reused, and not even a purge
 // could be stored. So both are allocated before the transaction begins.
 extension LogDatabase {
+    /// The size at which a stored snapshot size is clamped, so that sums with it cannot overflow.
+    private static let largestSnapshot: UInt64 = 1 << 50
+    /// The size at which a caller's size of entries is clamped, so that sums with it cannot overflow.
+    private static let largestEntryBytes = 1 << 40
+    /// The bytes that SQLite stores for a row beside its entry: its id, its lengths, and its pointer in the page.
+    private static let rowOverhead = 16
+    /// The bytes of rows for which a byte more is allocated, for the headers of pages and their inner pages.
+    private static let rowBytesPerTreeByte = 32
+    /// The pages that a commit changes beside those of its entries: the state, inner pages, and the lists of pages.
+    private static let pagesOfCommit = 8
+    /// The size of a page in the write-ahead log, where SQLite gives it a header.
+    private static let frameSize = pageSize + 24
+    /// The transactions of one `reclaimSpace`. Little work delays the next commit little.
+    private static let usualSteps = 2
+    /// The transactions of one `reclaimSpace` on a nearly full disk, where the next commit needs the space.
+    private static let urgentSteps = 64
+    /// The rows that one statement deletes. Entries may be large, so more rows could exceed `stepBytes` by far.
+    private static let rowsPerDelete: Int64 = 16
+
     /// The size of the newest snapshot's body.
-    var snapshotBytes: Int { Int(min(state.snapshot?.size ?? 0, 1 << 50)) }
+    var snapshotBytes: Int { Int(min(state.snapshot?.size ?? 0, Self.largestSnapshot)) }
 
     private var reserve: Int { budget.reserve }
     /// The bytes that one transaction of `reclaimSpace` frees.
     private var stepBytes: Int { reserve / 16 }
+    /// The space that ordinary entries leave for votes, purges, and entries that may use the reserve.
+    private var leftByEntries: Int { reserve / 2 }
+    /// The space that even the entries that may use the reserve leave for votes and purges.
+    private var leftByReserveEntries: Int { reserve / 8 }
+    /// The further space that a full disk needs to accept entries again, so that it is not full at every other commit.
+    private var resumeMargin: Int { reserve / 8 }
+    /// The size of the write-ahead log at which a checkpoint is due. It leaves the rest for commits while one fails.
+    private var checkpointBytes: Int { reserve / 4 }
+    /// The spare disk space below which reclaiming is urgent.
+    private var lowSpareBytes: Int { 4 * reserve }
 
     private func pageBytes() throws -> Int { Int(try connection.integer("PRAGMA page_count") ?? 0) * Self.pageSize }
     private func freeBytes() throws -> Int { Int(try connection.integer("PRAGMA freelist_count") ?? 0) * Self.pageSize }
@@ -28,29 +57,30 @@ extension LogDatabase {
             _ = try hasSpace(for: need)
             return
         }
-        try makeSpace(for: need, leaving: rejectable.allSatisfy(\.entries.mayUseReserve) ? reserve / 8 : reserve / 2)
+        let mayUseReserve = rejectable.allSatisfy(\.entries.mayUseReserve)
+        try makeSpace(for: need, leaving: mayUseReserve ? leftByReserveEntries : leftByEntries)
     }
 
-    /// Returns whether entries would be accepted. The margin keeps a disk that is nearly full from being full again at
-    /// every other commit.
-    func hasSpace(forEntries bytes: Int) throws -> Bool { try hasSpace(for: 2 * min(bytes, 1 << 40) + reserve / 8) }
+    /// Returns whether entries would be accepted, even if their pages were half empty.
+    func hasSpace(forEntries bytes: Int) throws -> Bool {
+        try hasSpace(for: 2 * min(bytes, Self.largestEntryBytes) + resumeMargin)
+    }
 
     private func hasSpace(for need: Int) throws -> Bool {
-        try unlessFull { try makeSpace(for: need, leaving: reserve / 2) } != nil
+        try unlessFull { try makeSpace(for: need, leaving: leftByEntries) } != nil
     }
 
     /// Returns the most bytes that the rows of `entries` take. A page may be half empty, but only one for each row.
     private static func spaceNeeded(by entries: EntryBatch) -> Int {
-        let bytes = entries.byteCount + 16 * entries.count
-        return bytes + bytes / 32 + min(bytes, entries.count * pageSize)
+        let bytes = entries.byteCount + rowOverhead * entries.count
+        return bytes + bytes / rowBytesPerTreeByte + min(bytes, entries.count * pageSize)
     }
 
     private func makeSpace(for entryBytes: Int, leaving left: Int) throws {
-        // Besides entries, a commit changes the state, inner pages, and the lists of pages.
-        let need = entryBytes + 8 * Self.pageSize
+        let need = entryBytes + Self.pagesOfCommit * Self.pageSize
         try checkpointIfDue(before: need)
         let used = try pageBytes() - freeBytes()
-        let uncopied = try connection.uncopiedPages.map { $0 * (Self.pageSize + 24) } ?? files.writeAheadLog.size()
+        let uncopied = try connection.uncopiedPages.map { $0 * Self.frameSize } ?? files.writeAheadLog.size()
         try extend(files.writeAheadLog, to: uncopied + need + left, preferring: reserve, logBytes: used + need)
         try extend(files.database, to: used + need + left, preferring: used + need + reserve, logBytes: used + need)
     }
@@ -70,9 +100,11 @@ extension LogDatabase {
         try result.get()
     }
 
-    /// Checkpoints if `bytes` more would fill over a quarter of the write-ahead log.
+    /// Checkpoints if `bytes` more would take the write-ahead log beyond `checkpointBytes`.
     private func checkpointIfDue(before bytes: Int) throws {
-        if let pages = connection.uncopiedPages, pages == 0 || pages * Self.pageSize + bytes <= reserve / 4 { return }
+        if let pages = connection.uncopiedPages, pages == 0 || pages * Self.pageSize + bytes <= checkpointBytes {
+            return
+        }
         // A copy-on-write file system needs space also to overwrite. The commits then stay in the write-ahead log.
         _ = try unlessFull { try checkpoint() }
     }
@@ -94,17 +126,19 @@ extension LogDatabase {
     func reclaimSpace(afterStoring bytes: Int) throws {
         guard try mayHaveGarbage || freeBytes() > stepBytes else { return }
         let spare = budget.spareBytes(snapshotBytes: snapshotBytes) ?? .max
-        // Little work delays the next commit little. But if the disk is nearly full, that commit needs the space.
-        var steps = (spare < 4 * reserve ? 64 : 2) + 2 * bytes / stepBytes
+        var steps = (spare < lowSpareBytes ? Self.urgentSteps : Self.usualSteps) + 2 * bytes / stepBytes
         _ = try unlessFull {
             while steps > 0, mayHaveGarbage {
                 try deleteGarbage()
                 steps -= 1
             }
-            // The log will grow again until the next snapshot, so it keeps free pages while the disk can spare them.
-            try shrink(keeping: min(16 * reserve, spare / 8), steps: steps)
+            try shrink(keeping: keptFreeBytes(spare: spare), steps: steps)
         }
     }
+
+    /// Returns the size of the free pages that the file keeps. The log will grow again until the next snapshot, so it
+    /// keeps them while they are a small part of the disk's spare space.
+    private func keptFreeBytes(spare: Int) -> Int { min(16 * reserve, spare / 8) }
 
     /// Deletes rows outside the bounds of the log, until that has freed `stepBytes`.
     private func deleteGarbage() throws {
@@ -122,13 +156,14 @@ extension LogDatabase {
 
     /// Returns the ids of a few rows that are garbage; nil if there is none.
     private func nextGarbage() throws -> ClosedRange<Int64>? {
+        let further = Self.rowsPerDelete - 1
         let base = state.base.index.key
         if let id = try connection.integer("SELECT id FROM entries ORDER BY id LIMIT 1"), id <= base {
-            return id...(min(id, base - 15) + 15)
+            return id...(min(id, base - further) + further)
         }
         let last = state.last.index.key
         if let id = try connection.integer("SELECT id FROM entries ORDER BY id DESC LIMIT 1"), id > last {
-            return max(id - 15, last + 1)...id
+            return max(id - further, last + 1)...id
         }
         return nil
     }

@@ -10,6 +10,15 @@ import RaftKeyValue
 final class CommandWindow {
     /// The cost of a command.
     struct Cost {
+        /// The weight of visiting one key. It puts time on the scale of memory: the slowest command weighs 6 MB.
+        private static var weightOfVisit: Int { 60 }
+        /// The factor by which many small items take more memory than the store counts for them.
+        private static var smallItemFactor: Int { 3 }
+        /// The number of copies of a request while its command is in flight.
+        private static var requestCopies: Int { 2 }
+        /// The weight up to which a command bypasses the window, so that small puts, deletes and renewals never wait.
+        private static var smallWeight: Int { 8 << 10 }
+
         let weight: Int
         let returnsItems: Bool
 
@@ -17,14 +26,13 @@ final class CommandWindow {
             let work = command.maximumWork
             let items = command.maximumResultBytes(within: limits)
             returnsItems = items > 0
-            // Many small items take more memory than the store counts for them. A request is copied twice.
-            let memory = (work < KeyValueLimits.visitedKeys ? items : 3 * items) + 2 * requestBytes
-            // The slowest command weighs 6 MB.
-            weight = max(60 * work, memory + command.maximumGrowth(within: limits))
+            let itemMemory = work < KeyValueLimits.visitedKeys ? items : Self.smallItemFactor * items
+            let memory = itemMemory + Self.requestCopies * requestBytes
+            weight = max(Self.weightOfVisit * work, memory + command.maximumGrowth(within: limits))
         }
 
         /// Whether the limit of open calls bounds such commands well enough.
-        var isSmall: Bool { weight <= 8 << 10 }
+        var isSmall: Bool { weight <= Self.smallWeight }
     }
 
     private struct Command {
@@ -34,6 +42,10 @@ final class CommandWindow {
         let start: (_ isAdmitted: Bool) -> Void
     }
 
+    /// The time between two checks of the waiting commands. Nothing tells the window when a call expires or closes, or
+    /// when its client has read its replies.
+    private static var checkInterval: TimeAmount { .milliseconds(20) }
+
     private let loop: any EventLoop
     /// The weight of the commands at the node, from all threads. Each thread may exceed its limit by one command.
     private let total: SharedLimit
@@ -41,6 +53,9 @@ final class CommandWindow {
     private var waiting = FairQueue<ObjectIdentifier, Command>()
     private var isCheckPlanned = false
     private var isWaitingForCapacity = false
+
+    /// The weight at which the commands of one connection wait. The last quarter of the window is for the others.
+    private var limitOfConnection: Int { total.limit - total.limit / 4 }
 
     init(on loop: any EventLoop, total: SharedLimit) {
         self.loop = loop
@@ -62,10 +77,10 @@ final class CommandWindow {
         admitWaiting()
     }
 
-    /// Returns whether the command's connection has capacity. It leaves a quarter of the window to the others.
+    /// Returns whether the command's connection has capacity.
     private func fits(_ command: Command) -> Bool {
         let connection = command.call.connection
-        return weights[ObjectIdentifier(connection), default: 0] < total.limit - total.limit / 4
+        return weights[ObjectIdentifier(connection), default: 0] < limitOfConnection
             && (!command.cost.returnsItems || connection.hasCapacity)
     }
 
@@ -113,7 +128,7 @@ final class CommandWindow {
     /// Drops the commands of closed calls, and detects free buffer space for replies.
     private func planCheck() {
         guard !waiting.isEmpty, !exchange(&isCheckPlanned, with: true) else { return }
-        loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) { [self] in
+        loop.assumeIsolated().scheduleTask(in: Self.checkInterval) { [self] in
             while let command = waiting.popFirst(where: isOver) { command.start(false) }
             admitWaiting()
             isCheckPlanned = false

@@ -192,8 +192,9 @@ final class Worker {
     private func isReady(_ job: Job) -> Bool {
         let connection = job.call.connection
         guard connection.hasCapacity, !job.needsCapacity || connection.server.hasCapacity else { return false }
-        // With two, one list can overtake another on its connection, and a burst leaves memory for other clients.
-        return !job.isList || lists.hasCapacity && paused.count { $0.call.connection === connection } < 2
+        guard job.isList else { return true }
+        let limit = connection.server.options.limits.listsOfConnection
+        return lists.hasCapacity && paused.count { $0.call.connection === connection } < limit
     }
 
     private func start(_ job: Job, in state: KeyValueMachine?) {

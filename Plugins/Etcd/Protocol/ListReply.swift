@@ -11,8 +11,11 @@ struct ReplyBudget {
     /// ``EtcdError/replyTooLarge`` is retried when buffer space is free.
     var isReduced = false
 
-    /// The size of the items of a reply that is made in one piece, which takes several times their memory.
-    var itemBytes: Int { bytes / 8 }
+    /// The factor by which a reply that is made in one piece may take more memory than its items.
+    static var copyFactor: Int { 8 }
+
+    /// The size of the items of a reply that is made in one piece.
+    var itemBytes: Int { bytes / Self.copyFactor }
 }
 
 /// A reply with a long list, which is encoded page by page. It needs little more memory than its encoded bytes.

@@ -64,7 +64,9 @@ extension EtcdServer {
     ) throws {
         guard !given.isEmpty else { return try options.passwords.hash(password, for: call, then: then) }
         guard let hash = Data(base64Encoded: given)?.array, PasswordHasher.isValid(hash) else {
-            throw EtcdError(.invalidArgument, "hashedPassword must be a bcrypt hash with a cost up to 16, in base64")
+            let cost = PasswordHasher.maximumCost
+            throw EtcdError(
+                .invalidArgument, "hashedPassword must be a bcrypt hash with a cost up to \(cost), in base64")
         }
         try then(hash)
     }

@@ -62,10 +62,13 @@ final class PasswordHasher: Sendable {
         }
     }
 
-    /// Returns whether a hash is one of bcrypt with a cost of at most 16, which takes about four seconds.
+    /// The highest cost of a hash. Checking it takes about four seconds, during which all other logins wait.
+    static var maximumCost: Int { 16 }
+
+    /// Returns whether a hash is one of bcrypt with a cost of at most ``maximumCost``.
     static func isValid(_ hash: [UInt8]) -> Bool {
         hash.count == RAFT_BCRYPT_HASH_BYTES && ["$2a$", "$2b$", "$2y$"].contains { hash.starts(with: $0.utf8) }
-            && (4...16).contains(Int(String(decoding: hash[4..<6], as: UTF8.self)) ?? 0)
+            && (4...maximumCost).contains(Int(String(decoding: hash[4..<6], as: UTF8.self)) ?? 0)
     }
 
     private func run(

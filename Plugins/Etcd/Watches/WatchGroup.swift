@@ -31,7 +31,7 @@ final class Watcher {
     var start: Revision { request.start ?? 0 }
 
     /// The memory that the watcher counts for.
-    var bytes: Int { 512 + request.span.key.count + request.span.rangeEnd.count }
+    var bytes: Int { Limits.watchOverhead + request.span.key.count + request.span.rangeEnd.count }
 }
 
 /// The receiver of the events of a ``WatchGroup``.

@@ -105,7 +105,7 @@ final class Call {
     /// The memory of the last request, once it is decoded.
     var requestBytes = 0
     /// An estimate of the memory of the call and its requests.
-    var memoryBytes: Int { 2048 + countedBytes + requestBytes }
+    var memoryBytes: Int { Limits.callOverhead + countedBytes + requestBytes }
     /// The memory that ``UnauthenticatedCalls`` has counted; nil if it does not count this call.
     var unauthenticatedBytes: Int?
     /// The signal that stops the ``Worker``'s job for this call.

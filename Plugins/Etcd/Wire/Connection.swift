@@ -172,7 +172,7 @@ final class Connection {
         if unsentBytes == 0 { lastProgress = now }
         // While all connections together are at their limit, large replies wait for the clients that do not read.
         let isFull = unsentBytes >= (server.hasCapacity ? limits.unsentBytesOfConnection : 1)
-        if isFull, now - lastProgress >= (server.hasCapacity ? limits.stall : .seconds(2)) { return close() }
+        if isFull, now - lastProgress >= (server.hasCapacity ? limits.stall : limits.stallAtCapacity) { return close() }
         if let shutdownSince, now - shutdownSince >= .seconds(1) { closeWhenIdle() }
         guard calls.isEmpty else { return }
         let timeout = closesWhenIdle || transport == nil ? limits.stall : transport?.idleTimeout

@@ -159,6 +159,13 @@ final class StoreCheckpointer: @unchecked Sendable {
 
     // MARK: Requesting checkpoints
 
+    /// The segments of puts without a checkpoint above which further puts wait, because memory holds all of them.
+    private static var backlogSegments: Int { 4 }
+    /// The segments of puts without a checkpoint above which the state machine halts, if the disk is full.
+    private static var backlogSegmentsOnFullDisk: Int { 32 }
+
+    private var maximumBacklog: Int { Self.backlogSegments * segmentBytes }
+
     /// Commits the transaction. If it has puts, it first waits while too many earlier ones are not checkpointed.
     ///
     /// Other transactions never wait, because a checkpoint may need the disk space that they free. Tombstones need no
@@ -166,7 +173,7 @@ final class StoreCheckpointer: @unchecked Sendable {
     func commit(_ changes: [StateRecord]) throws {
         if let failure = status.withLock({ $0.failure }) { throw failure }
         let backlog = state.withLock { $0.backlogOfPuts }
-        if backlog > 4 * segmentBytes { try waitForCheckpoint(backlog: backlog) }
+        if backlog > maximumBacklog { try waitForCheckpoint(backlog: backlog) }
         let isDue = try state.withLock { state in
             try state.commit(changes)
             return state.machine.state.keys.values.isCheckpointDue
@@ -177,11 +184,11 @@ final class StoreCheckpointer: @unchecked Sendable {
     /// - Throws: `StorageError` code `full` only if memory cannot hold the puts either. Those that were admitted before
     ///   the disk filled up must pass, because the commands that free space follow them in the log.
     private func waitForCheckpoint(backlog: Int) throws {
-        let fitsMemory = backlog <= min(32 * segmentBytes, memory.bytes / 4)
+        let fitsMemory = backlog <= min(Self.backlogSegmentsOnFullDisk * segmentBytes, memory.bytes / 4)
         guard !fitsMemory || !status.withLock({ $0.isDiskFull }) else { return }
         do {
             try queue.sync {
-                if state.withLock({ $0.backlogOfPuts }) > 4 * segmentBytes { try checkpoint(collecting: nil) }
+                if state.withLock({ $0.backlogOfPuts }) > maximumBacklog { try checkpoint(collecting: nil) }
             }
         } catch let error as StorageError where error.code == .full && fitsMemory {}
     }

@@ -43,7 +43,11 @@ public struct KeyValueLimits: Hashable, Sendable {
     public var resultBytes: Int { max(3 << 20, 2 * requestBytes) }
 
     /// The limits with the highest ``requestBytes`` and ``operations``. Larger requests cannot be encoded.
-    public static var highest: KeyValueLimits { KeyValueLimits(requestBytes: valueBytes, operations: 10_000) }
+    public static var highest: KeyValueLimits {
+        KeyValueLimits(requestBytes: valueBytes, operations: highestOperations)
+    }
+    /// The highest value of ``operations``. It bounds the time for which one transaction delays all other commands.
+    static var highestOperations: Int { 10_000 }
     /// The longest key, in bytes. The shortest is one byte.
     public static var keyBytes: Int { 32 << 10 }
     /// The longest value that any store can hold, in bytes. See ``requestBytes``.
@@ -66,7 +70,9 @@ public struct KeyValueLimits: Hashable, Sendable {
     /// The size of the items in one page of a range. A single larger item is still returned.
     public static var pageBytes: Int { 1 << 20 }
     /// The allowed range of a lease's time to live. A shorter one is raised, and a longer one is rejected.
-    public static var timeToLive: ClosedRange<Duration> { .seconds(2) ... .seconds(9_000_000_000) }
+    public static var timeToLive: ClosedRange<Duration> { shortestTimeToLive ... .seconds(9_000_000_000) }
+    /// The shortest time to live, so that a lease outlasts an election.
+    static var shortestTimeToLive: Duration { .seconds(2) }
 
     /// Returns the size of the history that a store keeps when it has reached its size limit.
     static func keptHistory(of limit: Int) -> Int { limit / 16 }

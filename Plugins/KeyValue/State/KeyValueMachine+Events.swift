@@ -25,8 +25,10 @@ struct ReadBudget {
 }
 
 extension KeyValueMachine {
-    /// The size and the number of changes at which a revision is split. Commands wait while a page is made.
-    private static var largestRevision: (bytes: Int, changes: Int) { (4 << 20, 50_000) }
+    /// The size at which a revision is split. Commands wait while a page is made.
+    private static var largestRevisionBytes: Int { 4 << 20 }
+    /// The number of changes at which a revision is split, even if few of them concern the watch.
+    private static var largestRevisionChanges: Int { 50_000 }
 
     /// Returns the events of `span` from a revision on. A revision in the future gives an empty page.
     ///
@@ -70,8 +72,8 @@ extension KeyValueMachine {
                     continue
                 }
                 begin = (position, size)
-            } else if size - begin.size >= Self.largestRevision.bytes
-                || position - max(first, begin.position) >= Self.largestRevision.changes
+            } else if size - begin.size >= Self.largestRevisionBytes
+                || position - max(first, begin.position) >= Self.largestRevisionChanges
             {
                 page.next = change.revision
                 page.skipped = position - begin.position

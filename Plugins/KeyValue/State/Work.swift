@@ -5,6 +5,9 @@ extension KeySpace {
     /// The bytes whose reading or copying counts as one visit.
     static var bytesPerVisit: Int { 256 }
 
+    /// The work of deleting a key and restoring it, if its transaction is rolled back.
+    static var workOfUndoneDelete: Int { 4 }
+
     /// Returns the work of reading a value, beyond the visit of its key. A long one may take a system call.
     static func work(ofReading length: Int) -> Int {
         length <= KeyVersion.inlineBytes ? 0 : 16 + length / bytesPerVisit
@@ -24,7 +27,7 @@ extension KeySpace {
 
     /// Returns the work of a delete that is rolled back. Stops to add when it is above `limit`.
     func work(ofUndoing delete: DeleteRequest, limit: Int) -> Int {
-        var work = 4 * count(delete.span)
+        var work = Self.workOfUndoneDelete * count(delete.span)
         guard work <= limit else { return work }
         scan(delete.span) { version in
             work += version.row.key.count / Self.bytesPerVisit

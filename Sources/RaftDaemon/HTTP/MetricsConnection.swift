@@ -243,7 +243,10 @@ final class RequestSizeLimit: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    private var budget = 8192
+    /// The size of a request with its headers. Collectors and browsers send far less.
+    private static let maximumBytes = 8192
+
+    private var budget = maximumBytes
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)

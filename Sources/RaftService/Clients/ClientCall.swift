@@ -43,8 +43,8 @@ final class ClientCall: @unchecked Sendable {
             let handler = hub.calls.handlers[call.name]
             call.policy = handler?.policy ?? CallPolicy(role: .read)
             role = call.policy.role
-            // A report costs the node about a hundred times more than a request for it costs the client.
-            slots = max(1 + bytes >> 12, call.policy.cost == .low ? 0 : hub.limits.maximumInFlight / 16)
+            let slotsOfReport = hub.limits.maximumInFlight / ClientLimits.reportsInFlight
+            slots = max(1 + bytes >> 12, call.policy.cost == .low ? 0 : slotsOfReport)
             name = handler?.name ?? "unsupported"
             number = handler?.number ?? ClientCounters.number(of: request.kind)
             relayable = connection.allowsRelay ? ClientRequest(.call(call), trace: request.trace) : nil
@@ -158,7 +158,7 @@ extension ClientRequest.Kind {
     /// The memory that a request needs beside its frame until it is answered, in bytes.
     fileprivate var overhead: Int {
         // The limits for streams count this one.
-        if case .nextStreamPart = self { 0 } else { 1024 }
+        if case .nextStreamPart = self { 0 } else { ClientLimits.requestOverhead }
     }
 }
 

@@ -151,15 +151,15 @@ final class ClientConnections {
         for session in sessions { session.flush() }
     }
 
-    /// Closes the connections that take none of their answers in the next two seconds, if others still need the
-    /// capacity.
+    /// Closes the connections that take none of their answers within `readTimeoutAtCapacity`, if others still need
+    /// the capacity.
     func checkReaders() {
         guard !exchange(&isCheckingReaders, with: true) else { return }
         let sessions = listener.channels.compactMap {
             try? $0.pipeline.syncOperations.handler(type: ServerConnection.self)
         }
         let suspects = sessions.filter(\.hasAnswersToRead).map { ($0, $0.unread.progress) }
-        eventLoop.assumeIsolated().scheduleTask(in: .seconds(2)) { [self] in
+        eventLoop.assumeIsolated().scheduleTask(in: ClientLimits.readTimeoutAtCapacity.timeAmount) { [self] in
             isCheckingReaders = false
             guard !unread.hasCapacity else { return }
             for (session, progress) in suspects where session.unread.progress == progress {

@@ -5,6 +5,17 @@ import RaftTracing
 
 /// The limits and permissions of the client listener. Each property says what happens when its limit is reached.
 package struct ClientLimits: Hashable, Sendable {
+    /// The memory for unanswered requests, and for incomplete frames, unless four of the largest frames need more.
+    static var usualRequestBytes: Int { 64 << 20 }
+    /// The estimated memory of a request beside its frame, so that empty requests count too.
+    static var requestOverhead: Int { 1024 }
+    /// The number of requests for status, members or metrics that fill a connection's `maximumInFlight`. A report
+    /// costs the node about a hundred times more than a request for it costs the client.
+    static var reportsInFlight: Int { 16 }
+    /// The time in which a client must read an answer while those of all connections are at `maximumUnreadBytes`. It is
+    /// short, because the queries of other clients fail meanwhile.
+    static var readTimeoutAtCapacity: Duration { .seconds(2) }
+
     /// The maximum number of connected clients. Further clients get an error and are closed. A few more slots are
     /// reserved for operators.
     package var maximumConnections = 4096
@@ -68,7 +79,7 @@ package struct ClientLimits: Hashable, Sendable {
     /// - Parameter maximumCommandBytes: The value in `RaftOptions`.
     package init(maximumCommandBytes: Int = 4 << 20) {
         maximumFrameBytes = maximumCommandBytes + ClientProtocol.margin
-        maximumUnfinishedBytes = max(64 << 20, 4 * maximumFrameBytes)
+        maximumUnfinishedBytes = max(Self.usualRequestBytes, 4 * maximumFrameBytes)
         maximumRequestBytes = maximumUnfinishedBytes
     }
 
