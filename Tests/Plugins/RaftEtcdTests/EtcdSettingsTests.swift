@@ -1,5 +1,4 @@
 import RaftKeyValue
-import TestHelpers
 import Testing
 
 @testable import RaftDaemon
@@ -43,15 +42,4 @@ struct EtcdSettingsTests {
         #expect(error.map { "\($0)" }?.contains("longer than 512 bytes") == true)
     }
     #endif
-
-    @Test("The README has the settings")
-    func readme() throws {
-        let keys = RaftModule.etcd.settings.dropFirst(ConfiguredGateway.keys.count).map { key in
-            var key = key
-            key.name = "gateways.etcd.\(key.name)"
-            return key
-        }
-        try GeneratedText(section: "etcd keys", of: "Plugins/Etcd/README.md")
-            .expect(SettingsTable(daemon: "raftd", keys, sections: []).markdown)
-    }
 }

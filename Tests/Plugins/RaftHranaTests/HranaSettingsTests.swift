@@ -1,5 +1,4 @@
 import RaftKeyValue
-import TestHelpers
 import Testing
 
 @testable import RaftDaemon
@@ -25,16 +24,5 @@ struct HranaSettingsTests {
         #else
         #expect(error.map { "\($0)" }?.hasSuffix("build it with --traits default,SQLite") == true)
         #endif
-    }
-
-    @Test("The README has the settings")
-    func readme() throws {
-        let keys = RaftModule.hrana.settings.dropFirst(ConfiguredGateway.keys.count).map { key in
-            var key = key
-            key.name = "gateways.hrana.\(key.name)"
-            return key
-        }
-        try GeneratedText(section: "hrana keys", of: "Plugins/SQLite/README.md")
-            .expect(SettingsTable(daemon: "raftd", keys, sections: []).markdown)
     }
 }

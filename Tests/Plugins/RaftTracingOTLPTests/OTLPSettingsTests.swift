@@ -196,12 +196,4 @@ struct OTLPSettingsTests {
         #expect(try problem("endpoint: 'https://a'").hasSuffix("lacks: build it with --traits default,TLS"))
     }
     #endif
-
-    @Test("The guide has the current table")
-    func guide() throws {
-        let lines = try makeRegistry().table.markdown.split(separator: "\n")
-        let table = Array(lines.prefix(2)) + lines.filter { $0.hasPrefix("| `tracing.otlp.") }
-        try GeneratedText(section: "keys", of: "Plugins/OTLP/Documentation.docc/OpenTelemetry.md")
-            .expect(table.joined(separator: "\n"))
-    }
 }

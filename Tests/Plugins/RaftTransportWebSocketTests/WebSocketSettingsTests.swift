@@ -159,12 +159,4 @@ struct WebSocketSettingsTests {
         #expect(error?.message.contains("install the package ca-certificates") == true)
     }
     #endif
-
-    @Test("The guide has the current table of settings")
-    func guide() throws {
-        let lines = try ModuleRegistry(modules: RaftModule.raftd).table.markdown.split(separator: "\n")
-        let table = Array(lines.prefix(2)) + lines.filter { $0.hasPrefix("| `transport.websocket.") }
-        try GeneratedText(section: "keys", of: "Plugins/WebSocket/Documentation.docc/WebSockets.md")
-            .expect(table.joined(separator: "\n"))
-    }
 }

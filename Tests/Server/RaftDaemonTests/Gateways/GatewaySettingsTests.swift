@@ -83,15 +83,4 @@ struct GatewaySettingsTests {
         #expect(contexts.allSatisfy { !$0.gatewayUsesTLS })
         #expect(!configuration.hints.contains { $0.key?.hasPrefix("gateways") == true })
     }
-
-    @Test("The guide has the current table")
-    func guide() throws {
-        let keys = ConfiguredGateway.keys.map { key in
-            var key = key
-            key.name = "gateways.NAME.\(key.name)"
-            return key
-        }
-        try GeneratedText(section: "gateway keys", of: "Documentation.docc/Settings.md")
-            .expect(SettingsTable(daemon: "raftd", keys, sections: []).markdown)
-    }
 }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import RaftdModules
 import TestHelpers
 import Testing
 
@@ -41,10 +42,36 @@ struct SettingsTableTests {
         }
     }
 
-    @Test("The page Settings has the current table")
+    // One test writes all tables of the page, because parallel ones would overwrite each other's.
+    @Test("The page Settings has the current tables, with every key of raftd")
     func guide() throws {
-        try GeneratedText(section: "keys", of: "Documentation.docc/Settings.md")
-            .expect(try builtins().table.markdown)
+        var unlisted = try ModuleRegistry(modules: RaftModule.raftd).table.keys
+        func extractKeys(below prefix: String) -> [SettingKey] {
+            defer { unlisted.removeAll { $0.name.hasPrefix(prefix) } }
+            return unlisted.filter { $0.name.hasPrefix(prefix) }
+        }
+
+        var commonKeys = ConfiguredGateway.keys
+        for index in commonKeys.indices {
+            let name = commonKeys[index].name
+            unlisted.removeAll { ["gateways.etcd.\(name)", "gateways.hrana.\(name)"].contains($0.name) }
+            commonKeys[index].name = "gateways.NAME.\(name)"
+        }
+        try expectTable(of: commonKeys, in: "gateway keys")
+        for section in ["machine.sql", "gateways.etcd", "gateways.hrana", "transport.websocket", "tracing.otlp"] {
+            try expectTable(of: extractKeys(below: section + "."), in: section)
+        }
+        try expectTable(of: unlisted, in: "keys")
+    }
+
+    /// Compares a table of the page Settings. Its rows leave out the spellings that the page explains once.
+    private func expectTable(of keys: [SettingKey], in section: String) throws {
+        let table = SettingsTable(daemon: "raftd", keys, sections: []).markdown
+            .replacing(#/(?:, such as \w+)? \(units [^)]+\)/#, with: "")
+            .replacing("a number of bytes from", with: "a size from")
+            .replacing(", absolute or relative to the configuration file", with: "")
+            .replacing(": unix:/path, unix:@name, tcp:host:port", with: "")
+        try GeneratedText(section: section, of: "Documentation.docc/Settings.md").expect(table)
     }
 
     @Test("The page Settings says who can connect to each socket, and what that allows")
