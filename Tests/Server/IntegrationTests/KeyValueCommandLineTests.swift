@@ -152,10 +152,14 @@ extension RealProcesses {
             #expect(metrics.contains("\nkeyvalue_keys 1\n") && metrics.contains("\nkeyvalue_size_limit_bytes 1024\n"))
         }
 
-        @Test("The examples of the guide work", .slow)
+        @Test("The examples of the guides work", .slow)
         func guide() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
-            let guide = contents(of: packageDirectory + "/Plugins/KeyValue/Documentation.docc/UsingTheStore.md")
+            let pages = [
+                "Plugins/KeyValue/Documentation.docc/UsingTheStore.md",
+                "Plugins/KeyValue/Documentation.docc/LocksAndElections.md", "Documentation.docc/ManagingTheStore.md",
+            ]
+            let guide = pages.map { contents(of: packageDirectory + "/" + $0) }.joined()
             let blocks = guide.components(separatedBy: "```sh\n").dropFirst().map {
                 $0.components(separatedBy: "```")[0]
             }
