@@ -159,7 +159,8 @@ fuzz-decoders: deps ## More tests: fuzz the decoders by coverage, each for SECON
 generate: deps ## Every day: write the tables and files that are made from code
 	@$(SWIFT) build --build-tests $(TEST)
 	@GENERATE=1 SWIFT_RAFT_SLOW=1 scripts/run-tests.sh .build-test/debug \
-		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|Hrana|OTLP|WebSocket)SettingsTests|BackupFileTests'
+		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|BackupFileTests'
+	@scripts/write-limits.py
 
 sim: SEEDS ?= 1000
 sim: raft-check ## More tests: simulate SEEDS fresh seeds of each workload, from FROM on
@@ -234,6 +235,7 @@ lint: ## Every day: check format, imports, words, links, scripts and kept data
 	@scripts/check-words.sh
 	@scripts/check-guides.py
 	@scripts/link-docs.py --check
+	@scripts/write-limits.py --check
 	@scripts/add-switches.py --check
 	@scripts/lint-scripts.sh
 	@scripts/check-kept-data.sh
