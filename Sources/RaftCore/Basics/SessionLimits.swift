@@ -22,8 +22,12 @@ package struct SessionLimits: Hashable, Sendable {
     /// They are a part of the replicated state, so they must never change, not even with the defaults of `RaftOptions`.
     package init() { self.init(timeout: 3_600_000_000_000, sessions: 4096, results: 1024, resultBytes: 1 << 20) }
 
+    /// The number of sessions whose full results fit into `totalBytes`. Few sessions are at their limit at once.
+    /// It decides which commands are rejected, so it must never change.
+    private static var fullSessions: Int { 64 }
+
     /// The memory for the results of all sessions, in bytes.
-    var totalBytes: Int { 64 * resultBytes }
+    var totalBytes: Int { Self.fullSessions * resultBytes }
     /// The time after its last use for which a session still counts as in use, in nanoseconds: one minute by default.
     /// Its client may be about to retry a command.
     package var useTime: UInt64 { timeout / 60 }
