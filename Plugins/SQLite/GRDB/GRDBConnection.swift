@@ -12,6 +12,10 @@ final class GRDBConnection: DatabaseConnection, @unchecked Sendable {
     private let queue: DatabaseQueue
     /// The version of the schema at the last read.
     private var schemaVersion: Int?
+    /// A statement that only GRDB's cache retains, from a time without uncommitted changes.
+    ///
+    /// GRDB clears that cache at each change of the schema, and has no other way to report one.
+    private weak var witness: Statement?
 
     init(_ uri: String, isReadOnly: Bool, prepare: @escaping @Sendable (Database) throws -> Void) throws {
         // GRDB has no option for a VFS, so the URI names it.
@@ -84,6 +88,16 @@ final class GRDBConnection: DatabaseConnection, @unchecked Sendable {
             defer { withExtendedLifetime(cancellation) { sqlite3_progress_handler(handle, 0, nil, nil) } }
             return try body(db)
         }
+    }
+
+    /// Whether the schema may have changed since the last commit. If not, a refusal keeps GRDB's caches, which it takes
+    /// a scan of the whole schema to fill again.
+    var isSchemaCacheVolatile: Bool { witness == nil }
+
+    /// Records that no rollback can undo the present schema.
+    func didCommit() {
+        guard witness == nil else { return }
+        queue.inDatabase { witness = try? $0.cachedStatement(sql: "SELECT 'the schema is committed'") }
     }
 
     func clearSchemaCache() { queue.inDatabase { $0.clearSchemaCache() } }

@@ -102,7 +102,8 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
                 checksForeignKeys: Machine.checksForeignKeys(in: command)
             ) { try $0.use { try apply(command, in: $0, at: entry) } }
         } catch {
-            migratedVersion = nil
+            // The command may have rolled back the whole batch, with its migrations.
+            if !migrations.isEmpty { migratedVersion = nil }
             throw error
         }
     }
@@ -137,6 +138,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
             throw StepFailed(description: error.message)
         }
         try database.commit(changes)
+        try? database.inspect { $0.didCommit() }
         nextTimer = timer
         if !migrations.isEmpty { reportMigrations() }
         if mayHaveViolations { foreignKeys.suspect() }

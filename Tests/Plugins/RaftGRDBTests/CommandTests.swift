@@ -1,6 +1,7 @@
 #if SQLite
 import Foundation
 import RaftGRDB
+import Synchronization
 import TestHelpers
 import Testing
 
@@ -196,6 +197,59 @@ struct CommandTests {
         try store.apply(.expectNoTable, at: entry)
         let error = #expect(throws: (any Error).self) { try store.apply(.readTable, at: entry) }
         #expect(!(error is CommandRefused))
+    }
+
+    @Test(
+        "GRDB's caches keep nothing of an undone change after a commit, also across a refusal",
+        arguments: [false, true])
+    func cachesAfterCommit(rollsBack: Bool) throws {
+        let store = GRDBMachine(Probe(), at: one.directory.path + "/probe")
+        _ = try store.open()
+        defer { store.close() }
+        let entry = EntryPosition(index: 1)
+        try store.apply(.expectNoTable, at: entry)
+        try store.commit([])
+        if rollsBack {
+            try store.apply(.create, at: entry)
+            #expect(throws: CommandRefused.self) { try store.apply(.readDate, at: entry) }
+            try store.apply(.readTable, at: entry)
+            store.rollback()
+        } else {
+            #expect(throws: CommandRefused("no")) { try store.apply(.createAndRefuse, at: entry) }
+        }
+        try store.apply(.expectNoTable, at: entry)
+    }
+
+    /// Returns the number of statements that have read the schema since the last successful command.
+    private struct SchemaReads: GRDBApplication {
+        final class Counter: Sendable { let value = Atomic(0) }
+        let counter = Counter()
+
+        static func migrate(_ db: Database, to version: Int) throws { try db.execute(sql: "CREATE TABLE t (a)") }
+
+        func apply(_ refuses: Bool, in db: Database, at entry: EntryPosition) throws -> Int {
+            db.trace { [counter] event in
+                if "\(event)".contains("sqlite_master") { counter.value.add(1, ordering: .relaxed) }
+            }
+            _ = try db.primaryKey("t")
+            if refuses { throw CommandRefused("no") }
+            return counter.value.exchange(0, ordering: .relaxed)
+        }
+    }
+
+    @Test("A refusal that has not changed the schema makes no later command read it again")
+    func refusalKeepsCaches() throws {
+        let store = GRDBMachine(SchemaReads(), at: one.directory.path + "/reads")
+        _ = try store.open()
+        defer { store.close() }
+        let entry = EntryPosition(index: 1)
+        #expect(try store.apply(false, at: entry) > 0)
+        try store.commit([])
+        _ = try store.apply(false, at: entry)
+        for _ in 0..<3 {
+            #expect(throws: CommandRefused("no")) { try store.apply(true, at: entry) }
+        }
+        #expect(try store.apply(false, at: entry) == 0)
     }
 }
 #endif
