@@ -157,6 +157,31 @@ struct VirtualTableTests {
         try bench.execute("INSERT INTO plain VALUES (1)")
     }
 
+    @Test(
+        "A refusal beside an FTS5 table reloads the schema only if the command has changed something",
+        arguments: [
+            ("INSERT INTO t VALUES (1)", false), ("wrong", false),
+            ("INSERT INTO f (f, rank) VALUES ('pgsz', 64); wrong", true), ("INSERT INTO f VALUES ('a'); wrong", true),
+            ("ALTER TABLE f RENAME TO g; wrong", true),
+        ])
+    func reloadAfterRefusal(sql: String, reloads: Bool) throws {
+        let bench = try Bench("CREATE TABLE t (a UNIQUE); CREATE VIRTUAL TABLE f USING fts5 (a)")
+        /// Returns whether a reload has made SQLite compile a statement again since the last call.
+        func hasReloaded() throws -> Bool {
+            try bench.machine.database.inspect { connection in
+                try connection.raw.withStatement("SELECT a FROM t") { statement in
+                    try statement.step()
+                    return sqlite3_stmt_status(statement.handle, SQLITE_STMTSTATUS_REPREPARE, 1) > 0
+                }
+            }
+        }
+        try bench.execute("INSERT INTO t VALUES (1)")
+        _ = try hasReloaded()
+        #expect(try bench.reason(sql) != "")
+        try bench.execute("INSERT INTO t VALUES (2)")
+        #expect(try hasReloaded() == reloads)
+    }
+
     @Test("The steps of a module's own statements do not add up from one command to the next")
     func steps() throws {
         let bench = try Bench("PRAGMA limit_factor = 10; \(Self.schema)") { $0.limits.commandSteps = 2000 }

@@ -163,6 +163,7 @@ final class BatchWriter {
         let schemaBefore = schema
         try connection.run("SAVEPOINT raft_command")
         try RecordTable.resetCounters(of: connection)
+        let changesBefore = sqlite3_total_changes64(connection.handle)
         let inputs = CommandInputs(randomness, wallClock: wallClock, on: connection.handle)
         var pause: ForeignKeyPause?
         let outcome = Result {
@@ -181,8 +182,13 @@ final class BatchWriter {
         }
         switch result {
         case .success: hasCommands = hasCommands || !isSetup
-        case .failure:
-            schema = schemaBefore?.afterUndo
+        case .failure(let error):
+            // A virtual table stores what it remembers with statements of its own, which SQLite counts. So after a
+            // refusal without any change, none has to be reconnected, which would reload the whole schema.
+            let isUnchanged =
+                error is CommandRefused && sqlite3_total_changes64(connection.handle) == changesBefore
+                && (try? connection.run("PRAGMA schema_version")) == schemaBefore?.version
+            schema = isUnchanged ? schemaBefore : schemaBefore?.afterUndo
             try connection.run("ROLLBACK TO raft_command")
         }
         try connection.run("RELEASE raft_command")
