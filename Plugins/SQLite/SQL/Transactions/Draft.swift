@@ -76,6 +76,8 @@ final class Draft: @unchecked Sendable {
         var totals = SQLConnection.Totals()
         /// The number of those writes that have run. It exceeds theirs after `ROLLBACK TO`.
         var count = 0
+        /// Whether a virtual table may remember a change that was undone.
+        private var hasStaleVirtualTables = false
         /// SQLite's savepoints, oldest first, each with the state before a write that follows a client's savepoint.
         private var marks: [(count: Int, totals: SQLConnection.Totals, growth: PeakGrowth?, virtualTableChanges: Int)] =
             []
@@ -147,11 +149,20 @@ final class Draft: @unchecked Sendable {
             writes = nil
             count = 0
             marks = []
+            hasStaleVirtualTables = hasStaleVirtualTables || connection.virtualTableChanges > 0
             connection.virtualTableChanges = 0
             writer.rollback()
             if connection.hasChangedSchema {
                 connection.clearSchemaCache()
             }
+        }
+
+        /// Makes the virtual tables forget the changes of earlier drafts. That reloads the whole schema, so only a
+        /// transaction after one that has changed a virtual table pays for it.
+        func refreshVirtualTables() throws {
+            guard hasStaleVirtualTables else { return }
+            try SchemaFacts.reconnectVirtualTables(on: connection.raw)
+            hasStaleVirtualTables = false
         }
 
         private func releaseMark() throws {
@@ -362,7 +373,7 @@ final class Draft: @unchecked Sendable {
                 throw SQLError.conflict
             }
             try WriteMeter.$current.withValue(open.meter) {
-                try SchemaFacts.reconnectVirtualTables(on: open.connection.raw)
+                try open.refreshVirtualTables()
                 // `apply` has a savepoint too, for which SQLite keeps the old pages in a temporary file.
                 try open.connection.raw.run("SAVEPOINT raft_command")
                 open.totals = try open.connection.beginTransaction(foreignKeys: transaction.foreignKeys)
