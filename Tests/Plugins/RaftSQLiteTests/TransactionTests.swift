@@ -1,4 +1,5 @@
 #if SQLite
+import Dispatch
 import GRDBSQLite
 import RaftCore
 import RaftCrashRecorder
@@ -134,6 +135,88 @@ struct TransactionTests {
         _ = try draft.finish(writes)
         try bench.apply(writes.command)
         #expect(try bench.rows(SQLStatement(index)) == drafted)
+    }
+
+    @Test(
+        "A draft reloads the schema only after one that has changed a virtual table",
+        arguments: [("INSERT INTO t VALUES (1)", false), ("INSERT INTO f VALUES (1)", true)])
+    func reloadsBesideVirtualTables(earlier: String, reloads: Bool) throws {
+        let bench = try Bench("CREATE TABLE t (a); CREATE VIRTUAL TABLE f USING fts5 (a)")
+        let draft = bench.machine.draft
+        /// Drafts a write, and returns how often reloads have made SQLite compile a statement of the connection again.
+        func compilations(after sql: String) throws -> Int32 {
+            var writes = Draft.Writes(foreignKeys: nil)
+            writes.begin(base: try draft.commandCount(), availableBytes: .max)
+            _ = try draft.write(SQLStatement(sql), with: .init(.init()), to: &writes)
+            return try draft.read(after: writes) { connection in
+                try connection.raw.withStatement("SELECT a FROM t") { statement in
+                    try statement.step()
+                    return sqlite3_stmt_status(statement.handle, SQLITE_STMTSTATUS_REPREPARE, 1)
+                }
+            }
+        }
+        _ = try compilations(after: earlier)
+        #expect(try compilations(after: "INSERT INTO t VALUES (2)") == (reloads ? 1 : 0))
+        #expect(try compilations(after: "INSERT INTO t VALUES (3)") == 0)
+    }
+
+    @Test(
+        "Savepoints and the queries of a snapshot do not switch to the transaction's queue", .timeLimit(.minutes(1)),
+        arguments: [
+            ("BEGIN", "SELECT a FROM t; SAVEPOINT x; SELECT a FROM t; RELEASE x"),
+            ("BEGIN; INSERT INTO t (a) VALUES (1)", "SAVEPOINT x; ROLLBACK TO x; RELEASE x; PRAGMA foreign_keys"),
+        ])
+    func withoutQueue(start: String, script: String) async throws {
+        let database = try await Database()
+        try await database.first.run(start)
+        let gate = DispatchSemaphore(value: 0)
+        let occupy = { @Sendable in gate.wait() }
+        let executor = try #require(await database.first.transactionExecutor)
+        await withCheckedContinuation { continuation in
+            Task(executorPreference: executor) {
+                continuation.resume()
+                occupy()
+            }
+        }
+        // At the time limit, the cancellation frees the queue.
+        let failure = await withTaskCancellationHandler {
+            await database.first.failure(script)
+        } onCancel: {
+            gate.signal()
+        }
+        gate.signal()
+        #expect(failure == nil)
+        try await database.first.run("COMMIT")
+    }
+
+    @Test(
+        "Closing a connection stops its running query, and frees its slot and the write lock", arguments: [false, true])
+    func closedDuringQuery(writes: Bool) async throws {
+        let database = try await Database {
+            $0.maximumTransactions = 1
+            $0.slowQueries.time = .zero
+        }
+        try await database.first.run(writes ? "BEGIN; INSERT INTO t (a) VALUES (1)" : "BEGIN")
+        let endless = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT max(i) FROM n"
+        async let failure = database.first.failure(endless)
+        #expect(
+            await eventually { database.cluster.machine.health.problems.contains { $0.message.contains("max(i)") } })
+        await database.first.close()
+        #expect(await failure == .aborted)
+        try await database.second.run("BEGIN; SELECT a FROM t; INSERT INTO t (a) VALUES (2); COMMIT")
+        #expect(try await database.values == [2])
+    }
+
+    @Test("Each idle transaction expires, also after a time without any")
+    func expiry() async throws {
+        let database = try await Database { $0.transactionTimeout = .milliseconds(1) }
+        for value in 1...3 {
+            _ = await database.first.failure("BEGIN; INSERT INTO t (a) VALUES (0)")
+            // This write waits for the lock.
+            try await database.cluster.execute("INSERT INTO t (a) VALUES (\(value))")
+            #expect(await database.first.failure("COMMIT") == .aborted)
+        }
+        #expect(try await database.values == [1, 2, 3])
     }
 
     @Test("A whole transaction is a command only if its queries are quick", arguments: [1000, 100_000])

@@ -6,32 +6,23 @@ import Synchronization
 /// One interactive transaction, from `BEGIN` to `COMMIT` or `ROLLBACK`.
 ///
 /// It reads from a snapshot until its first write. Then it takes the write lock, and continues in the ``Draft``.
-/// SQLite blocks, so it runs on a queue of its own.
+///
+/// Switching threads costs more than a small statement. So this actor never blocks, and runs on the thread of its
+/// caller, such as an event loop. It passes only SQLite's work on: a query of the snapshot to the node's readers, and
+/// everything else to a queue of its own. A savepoint needs neither.
+///
+/// Its connection makes one call at a time. Only an abort can arrive during a call: it cancels the statement, and the
+/// queue releases the resources after that has returned.
 actor OpenTransaction {
     private enum Phase {
         /// No statement has run yet, or the transaction waits for the write lock.
         case new
-        case reading(Snapshot)
+        case reading(TransactionSnapshot)
         case writing(WriteLock<SQLiteMachine>)
         /// Everything is released.
         case ended
     }
 
-    /// A pinned commit, and the reads that must give the same results when the transaction begins to write.
-    private final class Snapshot {
-        let loan: ReadConnections<SQLConnection>.Loan
-        let base: Int64
-        /// Nil if they are too large to keep. Any later command is a conflict then.
-        var reads: [(statement: SQLStatement, inputs: SQLTransaction.Inputs, digest: ResultDigest?)]? = []
-        var bytes = 0
-
-        init(loan: ReadConnections<SQLConnection>.Loan, base: Int64) {
-            self.loan = loan
-            self.base = base
-        }
-    }
-
-    private static let maximumReadBytes = 1 << 20
     private static let maximumSavepoints = 1000
 
     private let node: any RaftNode<SQLiteMachine>
@@ -39,19 +30,18 @@ actor OpenTransaction {
     private let isReadOnly: Bool
     /// The quota that counts this transaction while it needs a slot.
     private let quota: OpenTransactions.Quota
-    private let executor = QueueExecutor()
+    private let queue = DispatchQueue(label: "raft.sql.transaction")
     private let cancellation = QueryCancellation()
     /// The first reason for which the transaction was aborted. Every later statement fails with it.
     private let failure = Mutex<SQLError?>(nil)
     private var phase = Phase.new
-    private var writes: Draft.Writes
+    /// The queue locks them throughout a statement, so the actor uses them only between statements.
+    private let writes: Mutex<Draft.Writes>
     /// The time at which the last statement returned; nil during one.
     private var idleSince: ContinuousClock.Instant? = .now
-    private var timer: Task<Void, Never>?
 
-    nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
-    /// An executor on the same queue, whose tasks call this actor without a switch of threads.
-    nonisolated var taskExecutor: any TaskExecutor { QueueTaskExecutor(queue: executor.queue) }
+    /// An executor on the transaction's queue, whose tasks write without a switch of threads.
+    nonisolated var taskExecutor: any TaskExecutor { QueueExecutor(queue: queue) }
 
     private init(
         on node: any RaftNode<SQLiteMachine>, _ machine: SQLiteMachine, isReadOnly: Bool, quota: OpenTransactions.Quota,
@@ -61,7 +51,7 @@ actor OpenTransaction {
         self.machine = machine
         self.isReadOnly = isReadOnly
         self.quota = quota
-        writes = Draft.Writes(foreignKeys: foreignKeys)
+        writes = Mutex(Draft.Writes(foreignKeys: foreignKeys))
     }
 
     static func begin(
@@ -72,7 +62,7 @@ actor OpenTransaction {
         let quota: OpenTransactions.Quota = mode == .readOnly || role < .write ? .readOnly : .readWrite
         let transaction = OpenTransaction(
             on: node, machine, isReadOnly: mode == .readOnly, quota: quota, foreignKeys: foreignKeys)
-        machine.transactions.add(transaction)
+        machine.transactions.add(transaction, idleTimeout: machine.options.transactionTimeout)
         do { try await transaction.start(takingLock: mode == .immediate) } catch {
             await transaction.end()
             throw error
@@ -85,29 +75,28 @@ actor OpenTransaction {
         if quota == .readOnly {
             try machine.transactions.takeSlot(for: self, in: quota, machine.options)
         }
-        timer = Task { await expireWhenIdle() }
         if takingLock { _ = try await perform { try await acquireLock() } }
     }
 
     // MARK: Statements
 
     /// Whether a commit would propose anything.
-    var hasWrites: Bool { !writes.statements.isEmpty }
+    var hasWrites: Bool { writes.withLock { !$0.statements.isEmpty } }
 
     /// Runs a statement under the rules of queries.
     func query(_ statement: SQLStatement, after state: ReplicatedConnection.State) async throws -> SQLResult {
         let inputs = SQLTransaction.Inputs(state)
-        return try await read { connection in
-            guard case .reading(let snapshot) = phase, !isReadOnly else {
+        return try await read { [self] connection, snapshot in
+            guard let snapshot, !isReadOnly else {
                 return try connection.query(statement, with: inputs)
             }
             do {
                 let result = try connection.query(statement, with: inputs)
-                record(statement, with: inputs, digest: ResultDigest(of: result), in: snapshot)
+                snapshot.record(statement, with: inputs, digest: ResultDigest(of: result))
                 return result
             } catch let error as SQLError where error.code == .invalid {
                 // The client has learnt something too, such as that a table is missing.
-                record(statement, with: inputs, digest: nil, in: snapshot)
+                snapshot.record(statement, with: inputs, digest: nil)
                 throw error
             }
         }
@@ -115,8 +104,10 @@ actor OpenTransaction {
 
     func describe(_ sql: String) async throws -> SQLDescription {
         // A description alone must not pin a snapshot, which could only cause conflicts.
-        guard case .new = phase else { return try await read { try $0.describe(sql) } }
-        return try await perform { try await node.read { try $0.describe(sql) } }
+        if lock == nil, pinnedSnapshot == nil {
+            return try await perform { try await node.read { try $0.describe(sql) } }
+        }
+        return try await read { connection, _ in try connection.describe(sql) }
     }
 
     /// Runs a statement under the rules of commands.
@@ -125,12 +116,12 @@ actor OpenTransaction {
         try await perform {
             guard !isReadOnly else { throw SQLError(.notAllowed, "a READONLY transaction must not write") }
             let lock = try await acquireLock()
-            guard writes.bytes(with: statement) <= lock.maximumCommandBytes else {
+            guard writes.withLock({ $0.bytes(with: statement) }) <= lock.maximumCommandBytes else {
                 let limit = "raft.maximumCommandBytes (\(lock.maximumCommandBytes) bytes)"
                 throw SQLError(.limit, "the writes of a transaction must fit in \(limit): commit more often")
             }
             let inputs = SQLTransaction.Inputs(state)
-            let (result, limitFactor) = try await holding(lock) {
+            let (result, limitFactor) = try await holding(lock) { [machine] writes in
                 try machine.draft.write(statement, with: inputs, to: &writes)
             }
             let holdTimeout = machine.options.holdTimeout * limitFactor
@@ -139,28 +130,52 @@ actor OpenTransaction {
         }
     }
 
-    private func read<Value: Sendable>(_ query: (SQLConnection) throws -> Value) async throws -> Value {
+    /// - Parameter query: Gets a connection, and the snapshot that it shows; nil if it shows the draft.
+    private func read<Value: Sendable>(
+        _ query: @escaping @Sendable (SQLConnection, TransactionSnapshot?) throws -> Value
+    ) async throws -> Value {
         try await perform {
             if case .new = phase {
-                try await pinSnapshot()
-            } else if case .reading = phase {
-                // The node may have been quarantined since, and the pinned commit must then answer nothing (rule H4).
-                try await node.read(.stale) { _ throws in }
+                phase = .reading(TransactionSnapshot(of: machine.database))
             }
             switch phase {
-            case .writing(let lock): return try await holding(lock) { try readDraft(query) }
-            case .reading(let snapshot):
-                let connection = snapshot.loan.connection
-                defer { if !connection.raw.isInTransaction { abort(SQLError(aborted: "its snapshot was lost")) } }
-                return try machine.database.queryQuota.run {
-                    try cancellation.run { try snapshot.loan.file.recordingCorruption { try query(connection) } }
-                }
-            default: throw Draft.cancelled
+            case .reading(let snapshot): return try await read(snapshot) { try query($0, snapshot) }
+            case .writing(let lock):
+                return try await holding(lock) { [self] in try readDraft(after: $0) { try query($0, nil) } }
+            case .new, .ended: throw Draft.cancelled
             }
         }
     }
 
-    private func readDraft<Value>(_ query: (SQLConnection) throws -> Value) throws -> Value {
+    /// Runs a query within a read of the node, because a node that was quarantined after the commit was pinned must
+    /// answer nothing (rule H4).
+    private func read<Value: Sendable>(
+        _ snapshot: TransactionSnapshot, _ query: @escaping @Sendable (SQLConnection) throws -> Value
+    ) async throws -> Value {
+        let isFirst = !snapshot.hasCommit
+        // The first query pins a commit that is at least as fresh as that of its read.
+        let outcome = try await node.read(isFirst ? .linearizable : .stale) { [self] _ throws in
+            // The error is not one of the node's own connection, which must not judge it.
+            Result {
+                if isFirst {
+                    try machine.transactions.takeSlot(for: self, in: quota, machine.options)
+                }
+                return try machine.database.queryQuota.run {
+                    try snapshot.read { connection in
+                        defer {
+                            if !connection.raw.isInTransaction { abort(SQLError(aborted: "its snapshot was lost")) }
+                        }
+                        return try cancellation.run { try query(connection) }
+                    }
+                }
+            }
+        }
+        return try outcome.get()
+    }
+
+    private nonisolated func readDraft<Value>(after writes: Draft.Writes, _ query: (SQLConnection) throws -> Value)
+        throws -> Value
+    {
         try machine.draft.read(after: writes) { connection in
             try machine.database.queryQuota.run { try query(connection) }
         }
@@ -187,72 +202,41 @@ actor OpenTransaction {
     }
 
     private func checkIsAlive() throws {
-        if case .writing(let lock) = phase, let loss = lock.failure { abort(SQLError(lockLostBy: loss)) }
-        guard let failure = failure.withLock({ $0 }) else { return }
-        release()
-        throw failure
+        if let loss = lock?.failure { abort(SQLError(lockLostBy: loss)) }
+        if let failure = failure.withLock({ $0 }) { throw failure }
     }
 
     // MARK: The snapshot
 
-    private func pinSnapshot() async throws {
-        // A later commit than that of this read is at least as fresh.
-        try await node.read { _ throws in }
-        try checkIsAlive()
-        try machine.transactions.takeSlot(for: self, in: quota, machine.options)
-        let loan = try machine.database.readers.borrow()
-        do {
-            let base = try loan.file.recordingCorruption {
-                try loan.connection.raw.pinLastCommit()
-                try loan.connection.refreshSchema()
-                return try RecordTable.commandCount(in: loan.connection.raw)
-            }
-            phase = .reading(Snapshot(loan: loan, base: base))
-        } catch {
-            checkIn(loan)
-            throw error
-        }
-    }
-
-    private func checkIn(_ loan: ReadConnections<SQLConnection>.Loan) {
-        _ = try? loan.connection.raw.run("ROLLBACK")
-        machine.database.readers.checkIn(loan)
-    }
-
-    private func record(
-        _ statement: SQLStatement, with inputs: SQLTransaction.Inputs, digest: ResultDigest?, in snapshot: Snapshot
-    ) {
-        snapshot.bytes += statement.encodedBytes + 128
-        if snapshot.bytes > Self.maximumReadBytes { snapshot.reads = nil }
-        snapshot.reads?.append((statement, inputs, digest))
+    private var pinnedSnapshot: TransactionSnapshot? {
+        if case .reading(let snapshot) = phase, snapshot.hasCommit { snapshot } else { nil }
     }
 
     /// Throws a conflict unless the reads of a snapshot give the same results in the draft.
-    private func validate(_ snapshot: Snapshot) throws {
-        guard snapshot.base != writes.transaction.base else { return }
-        guard let reads = snapshot.reads else { throw SQLError.conflict }
-        for (statement, inputs, digest) in reads {
-            let repeated = try readDraft { connection -> ResultDigest? in
-                do { return ResultDigest(of: try connection.query(statement, with: inputs)) } catch let error
-                    as SQLError where error.code == .invalid
-                {
+    private nonisolated func validate(_ snapshot: TransactionSnapshot, before writes: Draft.Writes) throws {
+        try snapshot.validate(at: writes.transaction.base) { statement, inputs in
+            try readDraft(after: writes) { connection in
+                do {
+                    return ResultDigest(of: try connection.query(statement, with: inputs))
+                } catch let error as SQLError where error.code == .invalid {
                     return nil
                 }
             }
-            guard repeated == digest else { throw SQLError.conflict }
         }
     }
 
     // MARK: The write lock
 
+    private var lock: WriteLock<SQLiteMachine>? { if case .writing(let lock) = phase { lock } else { nil } }
+
     /// Returns the write lock, after waiting for it if need be.
     ///
     /// The transaction gives up its snapshot and its slot first. So a failed wait aborts it, unless it has not read.
     private func acquireLock() async throws -> WriteLock<SQLiteMachine> {
-        if case .writing(let lock) = phase { return lock }
-        let snapshot: Snapshot? = if case .reading(let snapshot) = phase { snapshot } else { nil }
+        if let lock { return lock }
+        let snapshot = pinnedSnapshot
         if let snapshot {
-            checkIn(snapshot.loan)
+            queue.async { snapshot.release() }
             phase = .new
         }
         machine.transactions.releaseSlot(of: self)
@@ -278,11 +262,11 @@ actor OpenTransaction {
             if loss.code != .cancelled { self?.abort(SQLError(lockLostBy: loss)) }
         }
         do {
-            try await holding(lock) {
+            try await holding(lock) { [self] writes in
                 writes.begin(
                     base: try machine.draft.commandCount(), availableBytes: lock.availableBytes,
                     key: machine.draft.makeKey())
-                if let snapshot { try validate(snapshot) }
+                if let snapshot { try validate(snapshot, before: writes) }
             }
         } catch {
             // Without its snapshot, the transaction cannot go on.
@@ -294,39 +278,54 @@ actor OpenTransaction {
         return lock
     }
 
-    /// Runs work in the draft, during which the holder does not count as idle.
-    ///
-    /// Here and in `read`, Swift 6.2 reports a data race on `body` unless `Value` is `Sendable`.
-    private func holding<Value: Sendable>(_ lock: WriteLock<SQLiteMachine>, _ body: () throws -> Value) async throws
-        -> Value
-    {
-        try await lock.perform { try cancellation.run(body) }
+    /// Runs work in the draft, on the queue. The holder does not count as idle meanwhile.
+    private func holding<Value: Sendable>(
+        _ lock: WriteLock<SQLiteMachine>, _ body: @escaping @Sendable (inout Draft.Writes) throws -> Value
+    ) async throws -> Value {
+        try await lock.perform {
+            try await runOnQueue { [self] in
+                Result {
+                    // After an abort, the queue may have released the lock already.
+                    guard !cancellation.isCancelled else { throw Draft.cancelled }
+                    return try cancellation.run { try writes.withLock { try body(&$0) } }
+                }
+            }.get()
+        }
+    }
+
+    /// Returns once `body` has run, also if the task is cancelled.
+    private func runOnQueue<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
+        await withCheckedContinuation { continuation in queue.async { continuation.resume(returning: body()) } }
     }
 
     // MARK: Savepoints
 
     func addSavepoint(_ name: String) async throws {
         try await touch()
-        guard writes.savepoints.count < Self.maximumSavepoints, name.utf8.count <= 1000 else {
-            throw SQLError(.limit, "a transaction may have 1000 savepoints, with names of 1000 bytes: release some")
+        try writes.withLock { writes in
+            guard writes.savepoints.count < Self.maximumSavepoints, name.utf8.count <= 1000 else {
+                throw SQLError(.limit, "a transaction may have 1000 savepoints, with names of 1000 bytes: release some")
+            }
+            writes.savepoints.append((name, writes.statements.count))
         }
-        writes.savepoints.append((name, writes.statements.count))
     }
 
     /// Undoes the writes since a savepoint.
     func rollback(to name: String) async throws {
         try await touch()
-        writes.rollback(toSavepointAt: try position(of: name))
+        try writes.withLock { $0.rollback(toSavepointAt: try Self.position(of: name, in: $0)) }
     }
 
     /// Removes a savepoint and all later ones. Returns whether none is left.
     func releaseSavepoint(_ name: String) async throws -> Bool {
         try await touch()
-        writes.savepoints.removeSubrange(try position(of: name)...)
-        return writes.savepoints.isEmpty
+        return try writes.withLock { writes in
+            writes.savepoints.removeSubrange(try Self.position(of: name, in: writes)...)
+            return writes.savepoints.isEmpty
+        }
     }
 
-    private func position(of name: String) throws -> Int {
+    private static func position(of name: String, in writes: Draft.Writes) throws -> Int {
         guard let position = writes.savepoints.lastIndex(where: { $0.name == name }) else {
             throw SQLError(.invalid, "no such savepoint: \(name)")
         }
@@ -334,63 +333,73 @@ actor OpenTransaction {
     }
 
     /// Counts a statement that needs no database as activity, or throws if the transaction was aborted.
-    func touch() async throws {
-        try await perform { if case .writing(let lock) = phase { try await holding(lock) {} } }
-    }
+    func touch() async throws { try await perform { try await lock?.perform {} } }
 
     // MARK: Ending
 
     /// Proposes the writes that remain. The transaction ends in any case.
     func commit() async throws {
-        defer { end() }
+        do { try await proposeWrites() } catch {
+            await end()
+            throw error
+        }
+        await end()
+    }
+
+    private func proposeWrites() async throws {
         try checkIsAlive()
-        guard case .writing(let lock) = phase, !writes.statements.isEmpty else { return }
-        let bytes = try await perform { try await holding(lock) { try machine.draft.finish(writes) } }
+        guard let lock, hasWrites else { return }
+        let (command, bytes) = try await perform {
+            try await holding(lock) { [machine] in ($0.command, try machine.draft.finish($0)) }
+        }
         // From here on only the proposal decides the outcome.
         phase = .ended
-        do { try await lock.propose(writes.command, writtenBytes: bytes) } catch { throw SQLError(ofWrite: error) }
+        do { try await lock.propose(command, writtenBytes: bytes) } catch { throw SQLError(ofWrite: error) }
     }
 
     /// Rolls back what is not committed.
-    func end() {
-        release()
-        timer?.cancel()
-        machine.transactions.remove(self)
+    /// - Parameter reason: The error of the running statement and of all later ones; nil if no statement is running.
+    func end(because reason: SQLError? = nil) async {
+        if let reason { fail(because: reason) }
+        defer { machine.transactions.remove(self) }
+        switch exchange(&phase, with: .ended) {
+        case .reading(let snapshot): await runOnQueue(snapshot.release)
+        case .writing(let lock):
+            await runOnQueue { [machine] in
+                machine.draft.discard()
+                lock.release()
+            }
+        case .new: break
+        case .ended: return
+        }
+        // An aborted transaction stays with its connection until the client ends it.
+        writes.withLock { $0 = Draft.Writes(foreignKeys: nil) }
     }
 
-    /// Rolls the transaction back, and makes its running statement and all later ones fail.
+    /// Makes the running statement and all later ones fail, and rolls the transaction back soon.
     nonisolated func abort(_ reason: SQLError) {
-        failure.withLock { $0 = $0 ?? reason }
-        cancellation.cancel()
+        fail(because: reason)
         Task { await end() }
     }
 
+    private nonisolated func fail(because reason: SQLError) {
+        failure.withLock { $0 = $0 ?? reason }
+        cancellation.cancel()
+    }
+
     /// Aborts the transaction if it has pinned a snapshot.
-    func abortSnapshot() {
-        guard case .reading = phase else { return }
-        abort(SQLError(aborted: "its snapshot has blocked truncation of the write-ahead log"))
-        release()
+    func abortSnapshot() async {
+        guard pinnedSnapshot != nil else { return }
+        await end(because: SQLError(aborted: "its snapshot has blocked truncation of the write-ahead log"))
     }
 
-    private func release() {
-        switch phase {
-        case .reading(let snapshot): checkIn(snapshot.loan)
-        case .writing(let lock):
-            machine.draft.discard()
-            lock.release()
-        case .new, .ended: break
-        }
-        phase = .ended
-        // An aborted transaction stays with its connection until the client ends it.
-        if failure.withLock({ $0 != nil }) { writes = Draft.Writes(foreignKeys: nil) }
-    }
-
-    private func expireWhenIdle() async {
-        let timeout = machine.options.transactionTimeout
-        while (try? await Task.sleep(until: (idleSince ?? .now) + timeout)) != nil {
-            guard let idleSince, idleSince + timeout <= .now else { continue }
-            return abort(SQLError(aborted: "it was idle for \(timeout)"))
-        }
+    /// Aborts the transaction if it has been idle for `timeout`.
+    /// - Returns: The time at which it will have been; nil if it was aborted, or is running a statement.
+    func expire(after timeout: Duration) -> ContinuousClock.Instant? {
+        guard let idleSince else { return nil }
+        guard idleSince + timeout <= .now else { return idleSince + timeout }
+        abort(SQLError(aborted: "it was idle for \(timeout)"))
+        return nil
     }
 }
 
@@ -402,63 +411,8 @@ extension SQLError {
     }
 }
 
-/// The open transactions of one member, and their quotas. Any thread may use it.
-final class OpenTransactions: Sendable {
-    enum Quota { case readOnly, readWrite }
-
-    /// Each transaction, with the quota in which it has a slot.
-    private let all = Mutex<[ObjectIdentifier: (transaction: OpenTransaction, slot: Quota?)]>([:])
-
-    private var transactions: [OpenTransaction] { all.withLock { $0.values.map(\.transaction) } }
-
-    fileprivate func add(_ transaction: OpenTransaction) {
-        all.withLock { $0[ObjectIdentifier(transaction)] = (transaction, nil) }
-    }
-
-    fileprivate func remove(_ transaction: OpenTransaction) { all.withLock { $0[ObjectIdentifier(transaction)] = nil } }
-
-    /// Counts a transaction towards a quota, or throws if that is used up. Idempotent.
-    fileprivate func takeSlot(for transaction: OpenTransaction, in quota: Quota, _ options: SQLiteMachine.Options)
-        throws(SQLError)
-    {
-        let (limit, setting) =
-            quota == .readOnly
-            ? (options.maximumReadOnlyTransactions, "maximumReadOnlyTransactions")
-            : (options.maximumTransactions, "maximumTransactions")
-        let id = ObjectIdentifier(transaction)
-        try all.withLock { all throws(SQLError) in
-            guard all[id]?.slot == quota || all.values.count(where: { $0.slot == quota }) < limit else {
-                throw SQLError(busy: "\(limit) transactions are reading: retry later, or raise machine.sql.\(setting)")
-            }
-            all[id]?.slot = quota
-        }
-    }
-
-    fileprivate func releaseSlot(of transaction: OpenTransaction) {
-        all.withLock { $0[ObjectIdentifier(transaction)]?.slot = nil }
-    }
-
-    func abortAll(because reason: String) {
-        for transaction in transactions { transaction.abort(SQLError(aborted: reason)) }
-    }
-
-    func abortSnapshots() {
-        for transaction in transactions { Task { await transaction.abortSnapshot() } }
-    }
-}
-
-/// An executor whose jobs may block.
-private final class QueueExecutor: SerialExecutor {
-    let queue = DispatchQueue(label: "raft.sql.transaction")
-
-    func enqueue(_ job: consuming ExecutorJob) {
-        let job = UnownedJob(job)
-        queue.async { [self] in job.runSynchronously(on: asUnownedSerialExecutor()) }
-    }
-}
-
-/// An executor for the tasks that call an actor on a ``QueueExecutor``.
-private final class QueueTaskExecutor: TaskExecutor {
+/// An executor whose tasks run on the queue of a transaction.
+private final class QueueExecutor: TaskExecutor {
     private let queue: DispatchQueue
 
     init(queue: DispatchQueue) { self.queue = queue }

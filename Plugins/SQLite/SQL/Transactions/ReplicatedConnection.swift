@@ -215,9 +215,7 @@ public actor ReplicatedConnection {
             state.hasLostTransaction = false
             state.defersForeignKeys = false
         }
-        guard let transaction = takeTransaction() else { return }
-        transaction.abort(SQLError(aborted: "its connection was closed"))
-        await transaction.end()
+        await takeTransaction()?.end(because: SQLError(aborted: "its connection was closed"))
     }
 
     /// Splits a script into its statements, and returns the first `limit` of them. Empty ones are left out.
