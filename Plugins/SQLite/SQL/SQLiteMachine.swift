@@ -174,16 +174,18 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     /// Returns a heavy command with 16 times the budget of rows and bytes.
     ///
-    /// - Returns: Nil if it changes the schema, or has more inserts than that budget has entries. Every member would
-    ///   log and run it in vain.
+    /// - Returns: Nil if it rewrites tables or indexes, or has more inserts and definitions than that budget admits. Every
+    ///   member would log and run it in vain.
     public static func enlargingBudget(of command: SQLBatch) -> SQLBatch? {
-        let schemaVerbs = ["create", "alter", "drop", "analyze", "reindex"]
         var entries = CommandBudget().enlarged.entries
         func mayFit(_ verb: String) -> Bool {
-            if verb == "insert" || verb == "replace" {
-                entries -= 1
+            switch verb {
+            case "insert", "replace": entries -= 1
+            case "create", "drop": entries -= CommandBudget.entriesOfDefinition
+            case "alter", "analyze", "reindex": return false
+            default: break
             }
-            return entries >= 0 && !schemaVerbs.contains(verb)
+            return entries >= 0
         }
         for statement in command.statements {
             guard StatementOutline.allVerbs(in: statement.sql, satisfy: mayFit) else { return nil }
@@ -255,8 +257,8 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     /// It needs the role `operate` if a statement may be `PRAGMA limit_factor`, which can delay all writes for minutes.
     public static func traits(of command: SQLBatch) -> CommandTraits {
         // Unlike a parser, a search for the two words cannot be misled by quotes or comments.
-        let raisesLimits = command.statements.contains {
-            sqlite3_strlike("%pragma%limit!_factor%", $0.sql, UInt32(UInt8(ascii: "!"))) == 0
+        let raisesLimits = command.statements.contains { statement in
+            statement.sql.withCString { sqlite3_strlike("%pragma%limit!_factor%", $0, UInt32(UInt8(ascii: "!"))) == 0 }
         }
         let onlyDeletes = command.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
         var traits = CommandTraits(role: raisesLimits ? .operate : .write, freesSpace: onlyDeletes)
@@ -271,6 +273,11 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         case .fits, .transaction: traits.needsWriteLock = true
         }
         return traits
+    }
+
+    /// Returns the traits of an encoded batch, without decoding its values.
+    public static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits {
+        traits(of: try SQLFormat.read(command) { try $0.readCommand(skippingValues: true) })
     }
 
     // MARK: Queries

@@ -69,7 +69,7 @@ struct HeavyCommandTests {
                 == (isHeavy ? CommandRefused.heavy.description : ""))
         try bench.machine.commit([])
         #expect(bench.machine.database.logBytes <= SQLiteMachine.traits(of: command).maximumGrowth)
-        #expect(SQLiteMachine.enlargingBudget(of: SQLBatch([SQLStatement("\(sql); DROP TABLE event")])) == nil)
+        #expect(SQLiteMachine.enlargingBudget(of: SQLBatch([SQLStatement("\(sql); REINDEX")])) == nil)
     }
 
     @Test("A command with more inserts than the large budget has entries does not try it", arguments: [8192, 8193])
@@ -170,6 +170,16 @@ struct HeavyCommandTests {
         _ = try bench.machine.prepare(heavy: flood, availableBytes: 1 << 20)
         #expect(bench.machine.database.logBytes <= 1 << 20)
         #expect(try bench.reason("DROP TABLE event") == "")
+    }
+
+    @Test("A draft counts the free pages that it uses, also if a later statement frees them again (C21)")
+    func freePages() throws {
+        let bench = try events()
+        try bench.execute("CREATE TABLE copy AS SELECT * FROM event; CREATE TABLE other AS SELECT * FROM event")
+        try bench.execute("DROP TABLE copy; DROP TABLE other")
+        let rebuild = SQLBatch(["CREATE TABLE copy AS SELECT * FROM event; DROP TABLE event"])
+        let need = try bench.machine.prepare(heavy: rebuild, availableBytes: .max).writtenBytes
+        #expect((7 << 20...9 << 20).contains(need))
     }
 
     @Test("A drafted command applies only to the state that its draft saw, also after a restart and a snapshot (C21)")

@@ -1,5 +1,6 @@
 #if SQLite
 import Foundation
+import RaftCore
 import RaftSQLite
 import Testing
 
@@ -27,6 +28,22 @@ struct SQLFormatTests {
         #expect(try bytes.withUnsafeBytes(SQLiteMachine.decodeCommand) == Self.command)
         for wrong in bytes.indices.map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
             #expect(throws: SQLError.self) { try wrong.withUnsafeBytes(SQLiteMachine.decodeCommand) }
+        }
+    }
+
+    @Test("The traits of an encoded command are those of the decoded one, and both fail for the same bytes (C9)")
+    func traits() {
+        let statements = [SQLStatement("DELETE", Self.values + ["ascii"]), SQLStatement("DELETE", ["x"]), "DROP"]
+        var bytes: [UInt8] = []
+        SQLiteMachine.encodeCommand(SQLBatch(statements, time: 0), into: &bytes)
+        #expect((try? bytes.withUnsafeBytes(SQLiteMachine.decodeCommand))?.statements == statements)
+        for position in bytes.indices {
+            for byte in [bytes[position], 3, 0xff] {
+                var changed = bytes
+                changed[position] = byte
+                let expected = (try? changed.withUnsafeBytes(SQLiteMachine.decodeCommand)).map(SQLiteMachine.traits)
+                #expect((try? changed.withUnsafeBytes(SQLiteMachine._traits)) == expected, "\(byte) at \(position)")
+            }
         }
     }
 

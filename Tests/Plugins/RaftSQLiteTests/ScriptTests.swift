@@ -206,11 +206,32 @@ struct ScriptTests {
         #expect(try bench.rows("SELECT count(*) FROM t") == [[.integer(Int64(results.map(\.changes).reduce(0, +)))]])
     }
 
-    @Test("The results of a command may have 4 MiB")
+    @Test("The results of a command may have 16 MiB")
     func largestResults() throws {
         let bench = try Bench()
-        #expect(try bench.reason("SELECT zeroblob(4194000)") == "")
-        #expect(try bench.reason("SELECT zeroblob(4194300)").contains("the results have more than 4194304 bytes"))
+        let four = String(repeating: "SELECT zeroblob(4194000);", count: 4)
+        #expect(try bench.reason(four) == "")
+        #expect(try bench.reason(four + "SELECT zeroblob(2000)").contains("the results have more than 16777216 bytes"))
+    }
+
+    @Test("A write returns 20,000 rows of 300 bytes", .slow)
+    func manyReturnedRows() throws {
+        let bench = try Bench("CREATE TABLE t (id INTEGER PRIMARY KEY, name, note)")
+        let insert = "INSERT INTO t SELECT i, 'user ' || i, printf('%0270d', i) FROM n RETURNING *"
+        let results = try bench.execute(SQLStatement("\(HeavyCommandTests.numbers(20_000)) \(insert)"))
+        #expect(results.map(\.rows.count) == [20_000])
+    }
+
+    @Test(
+        "A script is split at the semicolons outside quotes, comments and triggers",
+        arguments: [
+            ["SELECT ';' /* ; */;", " ;; SELECT 2 -- ;\n;", " SELECT [;]"],
+            ["CREATE TABLE t (a);", "CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; SELECT 2; END;", "END"],
+            ["EXPLAIN CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; END;", "SELECT 'create trigger';", "END"],
+        ])
+    func splitting(statements: [String]) {
+        #expect(ReplicatedConnection.statements(in: statements.joined()) == statements)
+        #expect(ReplicatedConnection.statements(in: statements.dropLast().joined() + "; -- end").count == 2)
     }
 
     @Test("A reserved name can be a value, a comment or a part of another name")

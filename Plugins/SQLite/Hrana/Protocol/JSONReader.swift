@@ -38,6 +38,7 @@ struct JSONReader {
     ) throws(HranaError) -> [Element] {
         guard try enter("[", until: "]") else { return [] }
         var elements: [Element] = []
+        elements.reserveCapacity(4)
         repeat { elements.append(try readElement(&self)) } while try hasMore(until: "]")
         return elements
     }
@@ -107,21 +108,34 @@ struct JSONReader {
 
     mutating func readString() throws(HranaError) -> String {
         guard consume("\"") else { throw malformed("expected a string") }
-        let count = bytes.count
-        var unescaped: [UInt8] = []
-        while true {
-            let start = position
-            while position < count, !JSONWriter.needsEscape(bytes[position]) { position += 1 }
-            let run = bytes[start..<position]
-            if skip("\"") {
-                let text = String(validating: unescaped.isEmpty ? run : (unescaped + run)[...], as: UTF8.self)
-                guard let text else { throw malformed("the string is not UTF-8") }
-                return text
-            }
+        var run = skipUnescapedBytes()
+        if skip("\"") { return try text(of: bytes, in: run) }
+        var unescaped = [UInt8](bytes[run])
+        repeat {
             guard skip("\\") else { throw malformed("the string has a control character, or no end") }
-            unescaped += run
             UTF8.encode(try readEscape()) { unescaped.append($0) }
+            run = skipUnescapedBytes()
+            unescaped += bytes[run]
+        } while !skip("\"")
+        return try text(of: unescaped, in: unescaped.indices)
+    }
+
+    /// Moves to the next quote, backslash or control character, and returns the range before it.
+    private mutating func skipUnescapedBytes() -> Range<Int> {
+        let start = position
+        position = bytes.withUnsafeBufferPointer { $0[start...].firstIndex(where: JSONWriter.needsEscape) ?? $0.count }
+        return start..<position
+    }
+
+    private func text(of bytes: [UInt8], in range: Range<Int>) throws(HranaError) -> String {
+        let text = bytes.withUnsafeBufferPointer { all -> String? in
+            let utf8 = UnsafeBufferPointer(rebasing: all[range])
+            // Validating is not specialized, and costs more than all else for a key.
+            let isASCII = utf8.reduce(0, |) < 0x80
+            return isASCII ? String(decoding: utf8, as: UTF8.self) : String(validating: utf8, as: UTF8.self)
         }
+        guard let text else { throw malformed("the string is not UTF-8") }
+        return text
     }
 
     /// Reads what follows a backslash. Half a surrogate pair, which JavaScript can send, becomes U+FFFD.

@@ -12,7 +12,10 @@ struct JSONWriter {
     /// Appends a comma, unless the next element is the first of its array.
     mutating func separate() { if bytes.count == 0 || bytes[bytes.count - 1] != UInt8(ascii: "[") { write(",") } }
 
-    mutating func write(number: some Numeric & LosslessStringConvertible) { bytes += number.description.utf8 }
+    mutating func write(number: some Numeric & LosslessStringConvertible) {
+        var text = number.description
+        text.withUTF8 { bytes += $0 }
+    }
 
     mutating func write(bool: Bool) { write(bool ? "true" : "false") }
 

@@ -127,7 +127,7 @@ struct Request {
     /// Whether a statement may need the role `operate`. Only its stream knows the text of a stored one.
     var mayNeedOperator: Bool {
         func mayNeedOperator(_ text: Text) -> Bool {
-            if case .sql(let sql) = text { SQLStatement(sql).needsOperator } else { true }
+            if case .sql(let sql) = text { [SQLStatement(sql)].needOperator } else { true }
         }
         return ((try? operations.get()) ?? []).contains { operation in
             switch operation {
@@ -165,9 +165,9 @@ struct Request {
     }
 }
 
-extension SQLStatement {
-    /// Whether the statement needs the role `operate` if it writes.
-    var needsOperator: Bool { SQLiteMachine.traits(of: SQLBatch([self], time: 0)).role == .operate }
+extension [SQLStatement] {
+    /// Whether one of the statements needs the role `operate` if it writes.
+    var needOperator: Bool { SQLiteMachine.traits(of: SQLBatch(self, time: 0)).role == .operate }
 }
 
 // Keys come in any order, so each function collects them before it looks at `type`.

@@ -126,7 +126,7 @@ struct Stream {
 
     /// Keeps the outcome of writes for the audit log, if they need the role `operate`. A denial has its own record.
     private mutating func audit(_ statements: [SQLStatement], as outcome: AuditedOutcome) {
-        guard role == .operate, statements.contains(where: \.needsOperator) else { return }
+        guard role == .operate, statements.needOperator else { return }
         if outcome.rawValue >= audited?.rawValue ?? 0 { audited = outcome }
     }
 

@@ -18,6 +18,7 @@ final class BatchWriter {
     private let connection: RawConnection
     private let path: String
     private let mayDeferForeignKeys: Bool
+    private let checker: (any SchemaChecker)?
     /// Whether the open transaction has commands that a rollback would lose.
     private var hasCommands = false
     /// Whether a commit is this object's own. Any other one would store half a batch, without the records.
@@ -30,7 +31,9 @@ final class BatchWriter {
     private var committedSchema: SchemaFacts?
 
     /// Takes over the hooks of a connection, until `close`.
-    init(_ handle: OpaquePointer, at path: String, mayDeferForeignKeys: Bool) {
+    /// - Parameter checker: The owner of the connection, if it checks the schema itself.
+    init(_ handle: OpaquePointer, at path: String, mayDeferForeignKeys: Bool, checker: (any SchemaChecker)? = nil) {
+        self.checker = checker
         connection = RawConnection(borrowing: handle)
         self.path = path
         self.mayDeferForeignKeys = mayDeferForeignKeys
@@ -204,9 +207,10 @@ final class BatchWriter {
         }
         let version = try connection.run("PRAGMA schema_version")
         if version != schema?.version {
-            if let reason = try SchemaFacts.hiddenName(on: connection) { return reason }
-            schema = try SchemaFacts(version: version, on: connection)
-        } else if schema?.defersKeys == false {
+            if checker == nil, let reason = try SchemaFacts.hiddenName(on: connection) { return reason }
+            schema = try SchemaFacts(
+                version: version, mayHaveVirtualTables: checker?.mayHaveVirtualTables ?? true, on: connection)
+        } else if try schema?.defersKeys(on: connection) == false {
             return nil
         }
         // Foreign keys are off now only if they were off for the whole command, which then has not changed the count.

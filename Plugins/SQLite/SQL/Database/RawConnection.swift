@@ -113,7 +113,13 @@ final class RawConnection: DatabaseConnection, @unchecked Sendable {
     }
 
     /// Makes SQLite read the schema and the statistics again, and reconnect virtual tables, as a restart does.
-    func reloadSchema() throws { try execute("PRAGMA writable_schema = RESET; SELECT 1 FROM sqlite_master WHERE 0") }
+    func reloadSchema() throws {
+        try forgetSchema()
+        try execute("SELECT 1 FROM sqlite_master WHERE 0")
+    }
+
+    /// Makes SQLite reload the schema at the next statement that needs it.
+    func forgetSchema() throws { try execute("PRAGMA writable_schema = RESET") }
 
     /// Returns an option of `sqlite3_db_config`.
     func isOn(_ option: Int32) -> Bool {
@@ -170,11 +176,6 @@ final class RawConnection: DatabaseConnection, @unchecked Sendable {
         if ownsHandle { sqlite3_close_v2(handle) }
         ownsHandle = false
     }
-}
-
-extension String {
-    /// The text in quotes, as the name of a table or a column.
-    var asSQLName: String { "\"" + unicodeScalars.map { $0 == "\"" ? "\"\"" : String($0) }.joined() + "\"" }
 }
 
 /// A prepared statement. Parameters count from 1, and columns from 0.

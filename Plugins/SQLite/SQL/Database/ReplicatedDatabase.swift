@@ -179,7 +179,8 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         let uri = FileIntegrity(of: files.path, checked: checked).uri(basedOn: CommandInputs.fileSystem)
         let connection = try connect(uri + "&\(CheckedDatabase.writerParameter)=1", false)
         let writer = BatchWriter(
-            connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys)
+            connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys,
+            checker: connection as? any SchemaChecker)
         do {
             try writer.setUp()
             try files.syncFolder()

@@ -1,25 +1,38 @@
 #if SQLite
+/// A connection that checks each change of its schema, so that the batch writer need not scan the whole schema.
+///
+/// It refuses the names that ``SchemaFacts/hiddenName(after:on:)`` finds.
+protocol SchemaChecker {
+    var mayHaveVirtualTables: Bool { get }
+}
+
 /// The facts about one version of the schema by which a command could depend on the history of its connection.
 struct SchemaFacts {
     /// The table-valued functions that statements may use, beside those of pragmas.
     static let jsonTables = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"]
 
     let version: Int64
-    /// Whether a foreign key may be deferred.
-    let defersKeys: Bool
     /// Whether a virtual table may be an R-Tree.
     let hasRTree: Bool
     private let hasVirtualTables: Bool
+    /// The result of ``defersKeys(on:)``; nil until it is needed, which it is not in a series of schema changes.
+    private var hasDeferredKeys: Bool?
 
     /// These facts once later changes are undone; nil if virtual tables must be reconnected then.
     var afterUndo: SchemaFacts? { hasVirtualTables ? nil : self }
 
-    init(version: Int64, on connection: RawConnection) throws {
-        let tables = "SELECT 1 FROM sqlite_master WHERE type = 'table'"
+    init(version: Int64, mayHaveVirtualTables: Bool, on connection: RawConnection) throws {
         self.version = version
-        defersKeys = try connection.run("\(tables) AND instr(lower(sql), 'deferred')") != 0
-        hasVirtualTables = try connection.run("\(tables) AND rootpage = 0") != 0
-        hasRTree = try connection.run("\(tables) AND rootpage = 0 AND instr(lower(sql), 'rtree')") != 0
+        hasVirtualTables = try mayHaveVirtualTables && connection.run(Self.virtualTables) != 0
+        hasRTree = try hasVirtualTables && connection.run("\(Self.virtualTables) AND instr(lower(sql), 'rtree')") != 0
+    }
+
+    /// Returns whether a foreign key may be deferred. The connection must have this version of the schema.
+    mutating func defersKeys(on connection: RawConnection) throws -> Bool {
+        let query = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND instr(lower(sql), 'deferred')"
+        let defers = try hasDeferredKeys ?? (connection.run(query) != 0)
+        hasDeferredKeys = defers
+        return defers
     }
 
     /// Returns the reason to refuse a schema that hides a table-valued function; nil if it hides none.
@@ -33,10 +46,14 @@ struct SchemaFacts {
         }
     }
 
+    private static let virtualTables = "SELECT 1 FROM sqlite_master WHERE rootpage = 0 AND type = 'table'"
+    /// It calls no function, which would cost more than the scan itself. A backtick follows `_` in ASCII.
     private static let hidingTables = """
-        SELECT name FROM sqlite_master WHERE rowid > CAST(?1 AS INT) AND type IN ('table', 'view')
-        AND (lower(name) IN ('\(jsonTables.joined(separator: "', '"))') OR lower(name) GLOB 'pragma_*')
-        ORDER BY name
+        SELECT name FROM sqlite_master WHERE rowid > CAST(?1 AS INT) AND (
+            name COLLATE NOCASE >= 'pragma_' AND name COLLATE NOCASE < 'pragma`'
+            OR name COLLATE NOCASE BETWEEN 'json' AND 'jsoo'
+                AND name COLLATE NOCASE IN ('\(jsonTables.joined(separator: "', '"))')
+        ) AND type IN ('table', 'view') ORDER BY name
         """
 
     /// Makes the virtual tables forget what they have in memory, as a restart does.
@@ -44,9 +61,7 @@ struct SchemaFacts {
     /// FTS5 keeps a setting whose change was undone. R-Tree keeps a number from the last insert, by which a later
     /// delete arranges its nodes.
     static func reconnectVirtualTables(on connection: RawConnection) throws {
-        guard try connection.run("SELECT 1 FROM sqlite_master WHERE type = 'table' AND rootpage = 0") != 0 else {
-            return
-        }
+        guard try connection.run(virtualTables) != 0 else { return }
         try connection.reloadSchema()
     }
 }

@@ -13,7 +13,8 @@ enum Statistics {
 
     /// Returns whether a table has statistics.
     static func exist(for table: String, on connection: RawConnection) throws -> Bool {
-        try connection.hasTable("sqlite_stat1")
+        // The pragma needs no scan of the schema.
+        try connection.withStatement("PRAGMA main.table_info(sqlite_stat1)") { try $0.step() }
             && !connection.texts("SELECT 1 FROM sqlite_stat1 WHERE tbl = ?1 LIMIT 1", table).isEmpty
     }
 

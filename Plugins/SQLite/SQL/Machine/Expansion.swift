@@ -51,7 +51,13 @@ struct Expansion {
 
     /// Throws an ``SQLError`` if a statement is too large to compile.
     mutating func check(_ statement: StatementOutline, on connection: RawConnection) throws {
-        try check(Text(statement), on: connection)
+        guard statement.parts.count == 1, statement.parts[0].tables.isEmpty else {
+            return try check(Text(statement), on: connection)
+        }
+        // There is nothing to write out, as in each row of a dump.
+        size = 0
+        selects = 0
+        _ = try count(statement.parts[0], atDepth: 0)
     }
 
     /// Checks all tables, views and triggers. A statement can make SQLite compile them without naming them.
@@ -113,8 +119,8 @@ struct Expansion {
         }
     }
 
-    private mutating func expand(_ number: Int, of text: Text, depth: Int, on connection: RawConnection) throws {
-        let part = text.parts[number]
+    /// Counts one copy of a part, and returns the depth of what it uses.
+    private mutating func count(_ part: StatementOutline.Part, atDepth depth: Int) throws -> Int {
         let depth = depth + part.depth + Self.depthOfPart
         size += max(1, part.size)
         selects += part.selects
@@ -123,6 +129,12 @@ struct Expansion {
             throw Self.refusal("the SQL has more than \(Self.maximumSelects) SELECTs")
         }
         if depth > Self.maximumDepth { throw Self.refusal("the SQL is nested too deeply") }
+        return depth
+    }
+
+    private mutating func expand(_ number: Int, of text: Text, depth: Int, on connection: RawConnection) throws {
+        let part = text.parts[number]
+        let depth = try count(part, atDepth: depth)
         text.used.insert(number)
         text.open.insert(number)
         defer { text.open.remove(number) }

@@ -16,6 +16,8 @@ final class PreparedStatement {
     var readsNestedChanges = false
     /// Whether it may change a virtual table, also through a trigger.
     var changesVirtualTable = false
+    /// The last value of ``emptyResult``, with the number of times that SQLite had compiled the statement again.
+    private var header: (result: SQLResult, compilations: Int32)?
 
     init(_ handle: OpaquePointer) {
         self.handle = handle
@@ -47,6 +49,17 @@ final class PreparedStatement {
 
     var declaredTypes: [String?] {
         (0..<sqlite3_column_count(handle)).map { sqlite3_column_decltype(handle, $0).map { String(cString: $0) } }
+    }
+
+    /// A result that has only the names and types of the columns. The results of all runs share their memory.
+    var emptyResult: SQLResult {
+        guard sqlite3_column_count(handle) > 0 else { return SQLResult() }
+        let compilations = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0)
+        if let header, header.compilations == compilations { return header.result }
+        var result = SQLResult(columns: columns)
+        result.declaredTypes = declaredTypes
+        header = (result, compilations)
+        return result
     }
 
     var description: SQLDescription {
@@ -93,7 +106,7 @@ final class PreparedStatement {
                 case .integer(let number): sqlite3_bind_int64(handle, position, number)
                 case .real(let number): sqlite3_bind_double(handle, position, number)
                 case .text(let text):
-                    sqlite3_bind_text(handle, position, text, Int32(clamping: text.utf8.count), copy)
+                    text.withCString { sqlite3_bind_text(handle, position, $0, Int32(clamping: text.utf8.count), copy) }
                 case .blob([]): sqlite3_bind_zeroblob(handle, position, 0)
                 case .blob(let bytes): sqlite3_bind_blob64(handle, position, bytes, UInt64(bytes.count), copy)
                 }
@@ -117,7 +130,7 @@ final class PreparedStatement {
             let bytes = UnsafeRawBufferPointer(start: start, count: count)
             guard type == SQLITE_TEXT else { return (.blob([UInt8](bytes)), count) }
             guard refusesInvalidText else { return (.text(String(decoding: bytes, as: UTF8.self)), count) }
-            guard let text = String(validating: bytes.assumingMemoryBound(to: UInt8.self), as: UTF8.self) else {
+            guard let text = String(utf8: bytes.assumingMemoryBound(to: UInt8.self)) else {
                 let name = columns[Int(column)]
                 throw SQLError(.invalid, "a text is not valid UTF-8: use CAST(… AS BLOB) for the column \(name)")
             }
@@ -156,9 +169,8 @@ struct StatementCache {
 
     subscript(sql: String) -> PreparedStatement? {
         get {
-            // Strings with different bytes can be equal in Swift, but not in SQLite.
             guard sql.utf8.count <= 4096, let found = statements[sql] else { return nil }
-            return found.sql.utf8.elementsEqual(sql.utf8) ? found.statement : nil
+            return found.sql.hasSameBytes(as: sql) ? found.statement : nil
         }
         set {
             guard sql.utf8.count <= 4096, let added = newValue?.bytes, added <= 128 << 10 else { return }

@@ -24,5 +24,8 @@ struct SQLVersion: Equatable {
     var hasHeavyResults: Bool { number >= 2 }
     /// Whether the definition of `sqlite_sequence` in a dump is skipped. Otherwise the dump is refused.
     var skipsSequenceDefinition: Bool { number >= 2 }
+    /// Whether the large budget admits the drop of a small table or index, and a new index on an empty table. Otherwise
+    /// they need a draft.
+    var budgetsSmallTables: Bool { number >= 2 }
 }
 #endif

@@ -1,4 +1,10 @@
 #if SQLite
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
 /// The names in an SQL text, and the parts that decide how much work compiling it is. For valid SQL, no number is
 /// too low.
 struct StatementOutline {
@@ -66,6 +72,7 @@ struct StatementOutline {
         // The body of a trigger has semicolons. It lasts until `; END`.
         var creates = false
         var isInTrigger = false
+        names.reserveCapacity(8)
         while size <= Expansion.maximumSize, let (token, bytes) = tokens.read() {
             if token == .semicolon, isOneStatement, !isInTrigger {
                 if size == 0 { continue } else { break }
@@ -192,24 +199,41 @@ private struct Tokenizer {
     var next: UnsafePointer<UInt8>
 
     /// Except for `materialized`, these words cannot be names.
-    private static let keywords: [(word: [UInt8], token: Token)] = [
-        ("from", Token.from), ("join", .from), ("in", .in), ("as", .as), ("select", .select), ("values", .select),
+    private static let keywords: [(word: StaticString, token: Token)] = [
+        ("from", .from), ("join", .from), ("in", .in), ("as", .as), ("select", .select), ("values", .select),
         ("where", .clause), ("group", .clause), ("order", .clause), ("not", .modifier), ("materialized", .modifier),
         ("collate", .collate), ("create", .create),
-    ].map { (Array($0.utf8), $1) }
+    ]
+    /// The bytes of a name that count.
+    private static let maximumNameBytes = 64
 
     /// Returns a name without its quotes, in lower case. Different names may give the same result.
-    static func name(_ bytes: some Sequence<UInt8>) -> [UInt8] {
-        var name: [UInt8] = []
-        for byte in bytes {
-            if name.count == 64 { break }
-            switch Unicode.Scalar(byte) {
-            case "'", "\"", "`", "[", "]": break
-            case "A"..."Z": name.append(byte | 0x20)
-            default: name.append(byte)
+    static func name(_ bytes: UnsafeBufferPointer<UInt8>) -> [UInt8] {
+        var name = [UInt8](repeating: 0, count: min(bytes.count, maximumNameBytes))
+        var count = 0
+        name.withUnsafeMutableBufferPointer { name in
+            for byte in bytes where count < name.count {
+                switch Unicode.Scalar(byte) {
+                case "'", "\"", "`", "[", "]": continue
+                default: name[count] = lowercased(byte)
+                }
+                count += 1
             }
         }
+        name.removeLast(name.count - count)
         return name
+    }
+
+    /// Returns a token as a string, with ASCII in lower case.
+    static func word(_ bytes: UnsafeBufferPointer<UInt8>) -> String {
+        String(unsafeUninitializedCapacity: bytes.count) { word in
+            for position in bytes.indices { word.initializeElement(at: position, to: lowercased(bytes[position])) }
+            return bytes.count
+        }
+    }
+
+    private static func lowercased(_ byte: UInt8) -> UInt8 {
+        byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
     }
 
     mutating func read() -> (Token, UnsafeBufferPointer<UInt8>)? {
@@ -224,7 +248,10 @@ private struct Tokenizer {
     private var character: Unicode.Scalar { Unicode.Scalar(next.pointee) }
 
     private mutating func skip(while matches: (Unicode.Scalar) -> Bool) {
-        while next.pointee != 0, matches(character) { next += 1 }
+        // A local variable stays in a register.
+        var end = next
+        while end.pointee != 0, matches(Unicode.Scalar(end.pointee)) { end += 1 }
+        next = end
     }
 
     @discardableResult
@@ -272,7 +299,9 @@ private struct Tokenizer {
             skip(while: Self.isPartOfName)
             let word = UnsafeBufferPointer(start: start, count: next - start)
             let keyword = Self.keywords.first {
-                $0.word.count == word.count && $0.word.elementsEqual(word) { $0 == $1 | 0x20 }
+                $0.word.utf8CodeUnitCount == word.count
+                    && UnsafeBufferPointer(start: $0.word.utf8Start, count: word.count)
+                        .elementsEqual(word) { $0 == $1 | 0x20 }
             }
             return keyword?.token ?? .name
         default: break
@@ -284,7 +313,7 @@ private struct Tokenizer {
         character == " " || character >= "\t" && character <= "\r"
     }
 
-    private static func isPartOfName(_ character: Unicode.Scalar) -> Bool {
+    static func isPartOfName(_ character: Unicode.Scalar) -> Bool {
         let lower = character.value | 0x20
         return lower >= 0x61 && lower <= 0x7A || character >= "0" && character <= "9" || character == "_"
             || character == "$" || !character.isASCII
@@ -293,7 +322,9 @@ private struct Tokenizer {
 
 extension StatementOutline {
     /// Returns a name in the form that ``Part/tables`` has.
-    static func key(_ name: UnsafeRawBufferPointer) -> [UInt8] { Tokenizer.name(name) }
+    static func key(_ name: UnsafeRawBufferPointer) -> [UInt8] {
+        Tokenizer.name(name.assumingMemoryBound(to: UInt8.self))
+    }
 
     /// Returns the first `limit` bytes of a text without comments, and with `?` for each literal.
     static func withoutValues(_ text: String, atMost limit: Int) -> String {
@@ -327,40 +358,78 @@ extension StatementOutline {
 
     /// Returns the first tokens of the first statement of a text, without quotes, and with ASCII in lower case.
     static func words(of text: String, atMost limit: Int) -> [String] {
+        var words: [String] = []
+        forEachWord(of: text) { word in
+            words.append(word)
+            return words.count < limit
+        }
+        return words
+    }
+
+    /// Returns the first of those words; nil if the text has no statement.
+    static func firstWord(of text: String) -> String? {
+        var first: String?
+        forEachWord(of: text) { word in
+            first = word
+            return false
+        }
+        return first
+    }
+
+    /// Passes those words to `body`, until that returns false.
+    private static func forEachWord(of text: String, _ body: (String) -> Bool) {
         text.withCString { text in
             var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
-            var words: [String] = []
-            while words.count < limit, let (token, bytes) = tokens.read() {
-                if token == .semicolon { if words.isEmpty { continue } else { break } }
-                let isQuoted = bytes.count > 1 && "'\"`[".utf8.contains(bytes[0])
-                let word = isQuoted ? bytes.dropFirst().dropLast() : bytes[...]
-                let upperCase = UInt8(ascii: "A")...UInt8(ascii: "Z")
-                words.append(String(decoding: word.map { upperCase.contains($0) ? $0 | 0x20 : $0 }, as: UTF8.self))
+            var next = tokens.read()
+            while next?.0 == .semicolon { next = tokens.read() }
+            while let (token, bytes) = next, token != .semicolon {
+                let isQuoted = token == .name && bytes.count > 1 && !Tokenizer.isPartOfName(Unicode.Scalar(bytes[0]))
+                let word = isQuoted ? UnsafeBufferPointer(rebasing: bytes.dropFirst().dropLast()) : bytes
+                guard body(Tokenizer.word(word)) else { return }
+                next = tokens.read()
             }
-            return words
         }
+    }
+
+    /// Returns whether a text has more than one statement.
+    static func hasSeveralStatements(_ text: String) -> Bool {
+        // Most texts have no semicolon before their end.
+        let mayHave = text.withCString { strchr($0, Int32(UInt8(ascii: ";"))).map { $0[1] != 0 } ?? false }
+        return mayHave && statements(in: text, atMost: 2).count > 1
     }
 
     /// Returns the first statements of a text that are not empty.
     static func statements(in text: String, atMost limit: Int = .max) -> [String] {
         // Running it gives the error for a zero byte.
-        guard !text.utf8.contains(0) else { return [text] }
+        guard !text.hasZeroByte else { return [text] }
         return text.withCString { start in
             var rest = start
             var statements: [String] = []
             while rest.pointee != 0, statements.count < limit {
-                let outline = StatementOutline(rest, isOneStatement: true)
-                let bytes = UnsafeRawBufferPointer(start: rest, count: outline.length)
                 if shellCommand(at: rest) != nil {
                     // It is not SQL, so a semicolon does not end it. The padding keeps its line number for the error.
                     let padding = String(repeating: "\n", count: lineBreaks(from: start, to: rest))
                     return statements + [padding + String(cString: rest)]
                 }
-                if outline.size > 0 { statements.append(String(decoding: bytes, as: UTF8.self)) }
-                rest += outline.length
+                guard let length = length(ofStatementAt: rest) else { break }
+                statements.append(String(decoding: UnsafeRawBufferPointer(start: rest, count: length), as: UTF8.self))
+                rest += length
             }
             return statements
         }
+    }
+
+    /// Returns the bytes up to the end of the first statement of a text; nil if it has none.
+    private static func length(ofStatementAt text: UnsafePointer<CChar>) -> Int? {
+        let start = UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self)
+        var tokens = Tokenizer(next: start)
+        var isEmpty = true
+        while let (token, _) = tokens.read(), token != .semicolon || isEmpty {
+            // Only a trigger has semicolons within it. An outline costs several times as much as this loop.
+            if token == .create { return StatementOutline(text, isOneStatement: true).length }
+            isEmpty = isEmpty && token == .semicolon
+        }
+        return isEmpty ? nil : tokens.next - start
     }
 
     /// Throws if the statement at `text` is a command of the sqlite3 shell, such as `.bail on`.
@@ -389,7 +458,7 @@ extension StatementOutline {
 
     /// Returns whether each statement of a text is a `DELETE`, a `DROP`, or a part of their frame.
     static func onlyDeletes(_ text: String) -> Bool {
-        allVerbs(in: text, satisfy: ["delete", "drop", "begin", "commit", "end", "pragma"].contains)
+        allVerbs(in: text) { ["delete", "drop", "begin", "commit", "end", "pragma"].contains($0) }
     }
 
     /// Returns the verb of the first statement, such as `insert` also after a `WITH` clause; nil if there is none.
@@ -420,7 +489,7 @@ extension StatementOutline {
                 let endsWith = isInWith && depth == 0 && previous == .close && token != .comma && token != .as
                 depth += token == .open ? 1 : token == .close ? -1 : 0
                 guard endsWith || previous == .semicolon && token != .semicolon else { continue }
-                let verb = String(decoding: bytes, as: UTF8.self).lowercased()
+                let verb = Tokenizer.word(bytes)
                 isInWith = verb == "with"
                 guard isInWith || predicate(verb) else { return false }
             }

@@ -79,7 +79,8 @@ struct StatementRules {
     /// The authorizer cannot decide this. It does not see the parent of a foreign key, the new name of a table, or
     /// the source of `INSERT INTO a SELECT * FROM b`. A name cannot be computed, so each use shows in the text.
     func obstacle(toName key: [UInt8]) -> String? {
-        guard !isQuery else { return nil }
+        // Most names have no underscore, and each reserved one has.
+        guard !isQuery, key.contains(UInt8(ascii: "_")) else { return nil }
         var name: String { String(decoding: key, as: UTF8.self) }
         if key.elementsEqual(RecordTable.name.utf8) || key.starts(with: "_raft_".utf8) {
             return "the name \(name) belongs to the framework"
@@ -103,9 +104,10 @@ struct StatementRules {
     /// Before 3.54, SQLite does not report the columns of `USING` and `NATURAL JOIN` to the authorizer, which so cannot
     /// deny them. The text of the query suffices, because no command can create a view that names such a table.
     func obstacle(toJoinsOf statement: StatementOutline) -> String? {
+        guard isQuery else { return nil }
         let isNatural = statement.names.contains { !$0.isText && $0.key.elementsEqual("natural".utf8) }
         let (table, column) = (RecordTable.name, Self.secretColumn)
-        guard isQuery, isNatural || statement.joinColumns.contains([UInt8](column.utf8)),
+        guard isNatural || statement.joinColumns.contains([UInt8](column.utf8)),
             statement.names.contains(where: { $0.key.elementsEqual(table.utf8) })
         else { return nil }
         return "a query that names \(table) must not use NATURAL JOIN or USING (\(column)): join with ON"
@@ -143,16 +145,6 @@ struct StatementRules {
 
     // MARK: The authorizer
 
-    /// A pragma whose result the connection computes, because SQLite's would be wrong or differ between members.
-    enum EmulatedPragma {
-        /// `foreign_key_check` in a command, for one table or for all.
-        case foreignKeyCheck(table: String?)
-        /// The values that the call has set. A read-only connection has neither.
-        case foreignKeys, deferForeignKeys
-        /// A setting that is ignored. The result is the value that stays in effect.
-        case ignored(name: String)
-    }
-
     /// The facts about one statement that the authorizer has seen.
     struct Findings {
         var changesSchema = false
@@ -187,6 +179,9 @@ struct StatementRules {
         var writes = 0
         /// The first reason to refuse the statement.
         var refusal: SQLError?
+
+        /// Whether the statement can run again without these findings.
+        var isReusable: Bool { !changesSchema && !usesPragma && frame == nil }
 
         /// Whether a change of the schema only adds a definition. All others may copy or free any number of pages.
         var onlyDefines: Bool {

@@ -136,24 +136,19 @@ extension ByteWriter {
     private mutating func write(_ value: SQLValue) {
         switch value {
         case .null: write(0 as UInt8)
-        case .integer(let number):
-            write(1 as UInt8)
-            write(signed: number)
+        case .integer(let number): write(signed: number, after: 1)
         case .real(let number):
             write(2 as UInt8)
             write(number.bitPattern)
-        case .text(let text):
-            write(3 as UInt8)
-            write(text: text)
+        case .text(let text): write(text: text, after: 3)
         case .blob(let blob):
-            write(4 as UInt8)
-            write(count: blob.count)
+            write(number: UInt64(blob.count), after: 4)
             write(blob)
         }
     }
 
-    private mutating func write(text: String) {
-        write(count: text.utf8.count)
+    private mutating func write(text: String, after kind: UInt8? = nil) {
+        write(number: UInt64(text.utf8.count), after: kind)
         var text = text
         text.withUTF8 { write(UnsafeRawBufferPointer($0)) }
     }
@@ -161,29 +156,40 @@ extension ByteWriter {
     private mutating func write(foreignKeys: Bool?) { write(foreignKeys.map { $0 ? 2 : 1 } ?? 0 as UInt8) }
     private mutating func write(flag: Bool) { write(flag ? 1 : 0 as UInt8) }
     private mutating func write(count: Int) { write(number: UInt64(count)) }
-    private mutating func write(signed: Int64) { write(number: UInt64(bitPattern: signed << 1 ^ signed >> 63)) }
 
-    private mutating func write(number: UInt64) {
-        var rest = number
-        while rest >= 0x80 {
-            write(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
+    private mutating func write(signed: Int64, after kind: UInt8? = nil) {
+        write(number: UInt64(bitPattern: signed << 1 ^ signed >> 63), after: kind)
+    }
+
+    /// Writes the kind of a value, if there is one, and a number. It appends them at once, which costs as much as a byte.
+    private mutating func write(number: UInt64, after kind: UInt8? = nil) {
+        withUnsafeTemporaryAllocation(byteCount: 11, alignment: 1) { bytes in
+            bytes[0] = kind ?? 0
+            var last = 1
+            var rest = number
+            while rest >= 0x80 {
+                bytes[last] = UInt8(truncatingIfNeeded: rest) | 0x80
+                last += 1
+                rest >>= 7
+            }
+            bytes[last] = UInt8(rest)
+            write(UnsafeRawBufferPointer(rebasing: bytes[(kind == nil ? 1 : 0)...last]))
         }
-        write(UInt8(rest))
     }
 }
 
 extension ByteReader {
-    mutating func readCommand() throws -> SQLBatch {
+    /// - Parameter skippingValues: Whether the positional parameters are only validated, and left out.
+    mutating func readCommand(skippingValues: Bool = false) throws -> SQLBatch {
         let kind = try read(UInt8.self)
-        if kind == 2 { return try readTransaction(key: nil) }
+        if kind == 2 { return try readTransaction(key: nil, skippingValues: skippingValues) }
         if kind == 4 {
             let key = try RandomKey(from: &self)
-            return try readTransaction(key: key)
+            return try readTransaction(key: key, skippingValues: skippingValues)
         }
         guard kind == 1 || kind == 3 else { throw malformed("has an unknown kind of command") }
         let time = try readSigned()
-        var command = SQLBatch(try readStatements(), time: time)
+        var command = SQLBatch(try readStatements(skippingValues: skippingValues), time: time)
         guard kind == 3 else { return command }
         if try readSwitch() {
             var connection = ReplicatedConnection.State()
@@ -209,11 +215,11 @@ extension ByteReader {
         return command
     }
 
-    private mutating func readTransaction(key: RandomKey?) throws -> SQLBatch {
+    private mutating func readTransaction(key: RandomKey?, skippingValues: Bool) throws -> SQLBatch {
         var transaction = SQLTransaction(base: try readSigned(), digest: ResultDigest(value: try read()))
         transaction.key = key
         transaction.foreignKeys = try readForeignKeys()
-        var command = SQLBatch(try readStatements(), time: 0)
+        var command = SQLBatch(try readStatements(skippingValues: skippingValues), time: 0)
         transaction.inputs = try command.statements.map { _ in
             SQLTransaction.Inputs(
                 time: try readSigned(), seed: try read(), lastRowID: try readSigned(), changes: try readSigned(),
@@ -235,9 +241,17 @@ extension ByteReader {
         return value == 1
     }
 
-    mutating func readStatements() throws -> [SQLStatement] {
-        try readList { reader in
-            var statement = SQLStatement(try reader.readText(), try reader.readList { try $0.readValue() })
+    mutating func readStatements(skippingValues: Bool = false) throws -> [SQLStatement] {
+        // The statements of an import have one text, and share its memory.
+        var previous = ""
+        return try readList { reader in
+            previous = try reader.readText(reusing: previous)
+            var statement = SQLStatement(previous)
+            if skippingValues {
+                for _ in 0..<(try reader.readCount()) { try reader.skipValue() }
+            } else {
+                statement.parameters = try reader.readList { try $0.readValue() }
+            }
             for _ in 0..<(try reader.readCount()) {
                 let name = try reader.readText()
                 statement.named[name] = try reader.readValue()
@@ -275,17 +289,35 @@ extension ByteReader {
         }
     }
 
-    /// Reads a list. A false count reserves no memory.
+    /// Validates a value. For ASCII that takes no memory.
+    private mutating func skipValue() throws {
+        var ahead = self
+        if try ahead.read(UInt8.self) == 3, try ahead.readUTF8().isASCII {
+            self = ahead
+        } else {
+            _ = try readValue()
+        }
+    }
+
+    /// Reads a list. A false count reserves next to no memory.
     private mutating func readList<Element>(_ element: (inout ByteReader) throws -> Element) throws -> [Element] {
         var list: [Element] = []
-        for _ in 0..<(try readCount()) { list.append(try element(&self)) }
+        let count = try readCount()
+        list.reserveCapacity(min(count, 64))
+        for _ in 0..<count { list.append(try element(&self)) }
         return list
     }
 
-    private mutating func readText() throws -> String {
-        let utf8 = try readRaw(try readCount()).assumingMemoryBound(to: UInt8.self)
-        guard let text = String(validating: utf8, as: UTF8.self) else { throw malformed("has invalid UTF-8") }
+    /// - Parameter likely: A text to return if it has the same bytes.
+    private mutating func readText(reusing likely: String? = nil) throws -> String {
+        let utf8 = try readUTF8()
+        if let likely, likely.hasBytes(utf8) { return likely }
+        guard let text = String(utf8: utf8) else { throw malformed("has invalid UTF-8") }
         return text
+    }
+
+    private mutating func readUTF8() throws -> UnsafeBufferPointer<UInt8> {
+        try readRaw(try readCount()).assumingMemoryBound(to: UInt8.self)
     }
 
     /// Reads the count of items that follow, each of at least one byte.

@@ -86,7 +86,7 @@ final class Draft: @unchecked Sendable {
             try file.checkFiles()
             let uri = file.uri(basedOn: CommandInputs.fileSystem)
             connection = try SQLConnection(uri, isReadOnly: false, limits: limits, isDraft: true)
-            writer = BatchWriter(connection.handle, at: file.path, mayDeferForeignKeys: false)
+            writer = BatchWriter(connection.handle, at: file.path, mayDeferForeignKeys: false, checker: connection)
             try writer.setUp()
         }
 
@@ -458,8 +458,7 @@ final class Draft: @unchecked Sendable {
     /// The write-ahead log first shares the disk with temporary files, and then with the growth of the database.
     private func neededBytes(_ open: Open, atMost availableBytes: Int) throws -> Int {
         try open.connection.raw.flushCache()
-        try open.connection.growth?.measure(on: open.connection.raw)
-        let growth = open.connection.growth?.bytes ?? 0
+        let growth = try open.connection.growth?.bytes(on: open.connection.raw) ?? 0
         let bytes = max(open.meter.peak, open.meter.logBytes(of: open.connection.raw) + growth)
         guard bytes <= availableBytes else { throw SQLError(needing: bytes, available: availableBytes) }
         return bytes
@@ -470,15 +469,16 @@ final class Draft: @unchecked Sendable {
 ///
 /// The file keeps that size, also if a later statement frees pages, as when a table is rebuilt.
 struct PeakGrowth {
-    private(set) var bytes = 0
     private let pageSize: Int64
     private let pagesBefore: Int64
     private let usedBefore: Int64
+    private var fewestFreePages: Int64
 
     init(on connection: RawConnection) throws {
         pageSize = try connection.run("PRAGMA page_size")
         pagesBefore = try connection.run("PRAGMA page_count")
-        usedBefore = try pagesBefore - connection.run("PRAGMA freelist_count")
+        fewestFreePages = try connection.run("PRAGMA freelist_count")
+        usedBefore = pagesBefore - fewestFreePages
     }
 
     /// The size of the used pages before the transaction.
@@ -486,10 +486,17 @@ struct PeakGrowth {
 
     /// Call it after each statement: another member may have fewer free pages than this one.
     mutating func measure(on connection: RawConnection) throws {
+        guard fewestFreePages > 0 else { return }
+        fewestFreePages = min(fewestFreePages, try connection.run("PRAGMA freelist_count"))
+    }
+
+    /// Returns the peak so far. The file never shrinks, so its size is read only here: SQLite compiles that pragma anew
+    /// for each use.
+    func bytes(on connection: RawConnection) throws -> Int {
         let pages = try connection.run("PRAGMA page_count")
         // The file grows only while all its pages are used.
-        let used = try pages > pagesBefore ? pages : pages - connection.run("PRAGMA freelist_count")
-        bytes = max(bytes, Int((used - usedBefore) * pageSize))
+        let used = pages > pagesBefore ? pages : pages - fewestFreePages
+        return Int((used - usedBefore) * pageSize)
     }
 }
 

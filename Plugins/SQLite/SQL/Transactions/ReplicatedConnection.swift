@@ -121,21 +121,21 @@ public actor ReplicatedConnection {
     {
         try await exclusively {
             let body = Array(statements.dropFirst().dropLast())
-            let rowVerbs = ["select", "values", "insert", "update", "delete", "replace"]
+            // Few statements are queries, so this is the only pass that must find the verb of each.
+            let queries = body.filter { !StatementOutline.changesRows($0.sql) }
             guard isAutocommit, Self.isWritingTransaction(statements),
-                body.allSatisfy({ rowVerbs.contains(StatementOutline.verb(of: $0.sql) ?? "") }),
+                queries.allSatisfy({ ["select", "values"].contains(StatementOutline.verb(of: $0.sql)) }),
                 role >= SQLiteMachine.traits(of: SQLBatch(body, time: 0)).role
             else { return nil }
             // In a command, every member would repeat a slow query, and halt at one that runs out of memory.
-            let queries = body.filter { !StatementOutline.changesRows($0.sql) }
             if !queries.isEmpty {
                 do { try await node.read(.stale) { try $0.connection.runTrial(queries) } } catch { return nil }
             }
             let before = state
             guard let results = try await proposeOrRestoreState(body) else { return nil }
-            for (statement, result) in zip(body, results) where StatementOutline.changesRows(statement.sql) {
-                state.lastRowID = result.lastRowID
-                state.changes = Int64(result.changes)
+            if let last = body.lastIndex(where: { StatementOutline.changesRows($0.sql) }), last < results.count {
+                state.lastRowID = results[last].lastRowID
+                state.changes = Int64(results[last].changes)
             }
             return [SQLResult(lastRowID: before.lastRowID)] + results + [SQLResult(lastRowID: state.lastRowID)]
         }
@@ -225,7 +225,7 @@ public actor ReplicatedConnection {
 
     /// Returns the effect of one statement, as far as its first words show it. It is not compiled.
     public static func effect(of sql: String) -> Effect {
-        switch StatementOutline.words(of: sql, atMost: 1).first {
+        switch StatementOutline.firstWord(of: sql) {
         case "begin", "savepoint": .begin
         case "commit", "end": .commit
         case "release": .release

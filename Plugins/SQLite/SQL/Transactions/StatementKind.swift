@@ -16,10 +16,10 @@ enum StatementKind: Equatable {
 
     /// - Throws: if the text is not exactly one statement, or a malformed one that controls transactions.
     init(_ sql: String) throws(SQLError) {
-        guard let verb = StatementOutline.words(of: sql, atMost: 1).first else {
+        guard let verb = StatementOutline.firstWord(of: sql) else {
             throw SQLError(.noStatement, "the text has no statement")
         }
-        guard !sql.utf8.contains(UInt8(ascii: ";")) || StatementOutline.statements(in: sql, atMost: 2).count == 1 else {
+        guard !StatementOutline.hasSeveralStatements(sql) else {
             throw SQLError(.manyStatements, "the text has several statements: send them one at a time")
         }
         switch verb {

@@ -1,0 +1,39 @@
+#if SQLite
+import GRDBSQLite
+
+/// The results of one call, against their limit: by their size if a client session keeps them, and otherwise by their
+/// memory.
+struct ResultMeter {
+    private let isKept: Bool
+    private let limit: Int
+    /// Whether passing the limit only makes the command heavy.
+    private let isBudget: Bool
+    private let isQuery: Bool
+    private var total = 0
+
+    /// - Parameter isInTransaction: Whether the call belongs to an interactive transaction, whose rows no session keeps.
+    init(_ limits: SQLConnection.Limits, rules: StatementRules, isInTransaction: Bool = false, hasBudget: Bool = false)
+    {
+        isQuery = rules.isQuery
+        isKept = !isQuery && !isInTransaction
+        let mayBeHeavy = isKept && rules.version.hasHeavyResults
+        isBudget = mayBeHeavy && hasBudget
+        limit = mayBeHeavy && !hasBudget ? limits.heavyCommandBytes : isKept ? limits.commandBytes : limits.queryBytes
+    }
+
+    /// Counts the names and declared types of a statement's columns.
+    mutating func countColumns(of statement: PreparedStatement) throws(SQLError) {
+        let columns = Int(sqlite3_column_count(statement.handle))
+        let bytes = statement.columnBytes
+        try count(bytes: 8 * columns + bytes, memory: ResultMemory.column * columns + bytes)
+    }
+
+    mutating func count(bytes: Int, memory: Int) throws(SQLError) {
+        total += isKept ? bytes : memory
+        guard total > limit else { return }
+        guard !isBudget else { throw CommandBudget.exceeded }
+        let advice = isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
+        throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
+    }
+}
+#endif
