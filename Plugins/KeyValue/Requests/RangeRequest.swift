@@ -53,12 +53,33 @@ public struct RangeRequest: Hashable, Sendable {
         if revision <= 0 { next.revision = page.revision }
         if limit > 0 { next.limit -= page.items.count }
         guard sortTarget == .key else {
-            next.skip = max(0, skip) &+ page.items.count
+            next.advance(past: page.items)
             return next
         }
         next.skip = 0
         if isDescending { next.span = .range(from: span.key, to: last) } else { next.span.key = last + [0] }
         return next
+    }
+
+    /// Makes a range that is not sorted by key begin after the items of its page.
+    ///
+    /// A member must sort all items that it skips. So where a filter can leave out the earlier revisions, only the
+    /// items with the last one are skipped.
+    private mutating func advance(past items: [KeyValueItem]) {
+        let revisions = items.map { sortTarget == .modRevision ? $0.modRevision : $0.createRevision }
+        // If the page has only one revision, earlier pages may have had it too.
+        guard [.modRevision, .createRevision].contains(sortTarget), let last = revisions.last, last != revisions.first
+        else {
+            skip = max(0, skip) &+ items.count
+            return
+        }
+        skip = revisions.count { $0 == last }
+        switch (sortTarget == .modRevision, isDescending) {
+        case (true, false): minModRevision = last
+        case (true, true): maxModRevision = last
+        case (false, false): minCreateRevision = last
+        case (false, true): maxCreateRevision = last
+        }
     }
 }
 

@@ -17,7 +17,7 @@ extension KeySpace {
                 skip -= 1
                 return true
             }
-            let added = request.keysOnly ? version.sizeOfKey : version.size
+            let added = request.size(of: version)
             result.more = !result.items.isEmpty && (result.items.count == request.limit || size + added > bytes)
             guard !result.more else { return false }
             size += added
@@ -42,7 +42,7 @@ extension KeySpace {
             // One item after the page shows that there are more.
             let page = min(request.limit > 0 ? request.limit : .max, max(0, bytes) / KeyValueLimits.versionOverhead + 1)
             let needed = min(max(0, skip), result.count) + page + 1
-            _ = try sorted(request, at: revision, count: needed, work: &work).allSatisfy {
+            _ = try sorted(request, at: revision, count: needed, cutAt: bytes, work: &work).allSatisfy {
                 try add($0.version, value: $0.value)
             }
         }
@@ -64,6 +64,9 @@ extension KeySpace {
     /// The size of the values that a sort holds. Of further ones it holds the first bytes, and reads again at a tie.
     private static var sortedBytes: Int { 64 << 20 }
 
+    /// Half the number of entries at which a sort by a number first looks for the end of its page.
+    private static var firstSort: Int { 64 }
+
     private func compareValues(_ left: Entry, _ right: Entry, work: inout Int) throws -> Int {
         let common = min(left.prefix.count, right.prefix.count)
         let order = left.prefix[..<common].withUnsafeBytes { bytes in
@@ -81,8 +84,24 @@ extension KeySpace {
         return try (left.value ?? value(of: left.version)).withUnsafeBytes { $0.compare(to: other) }
     }
 
+    /// Returns the number of sorted entries up to the first one that does not fit in a page; nil if all fit.
+    ///
+    /// No later entry can be needed, because further entries can only move the end of the page forward.
+    private func countThroughCut(of entries: [Entry], for request: RangeRequest, at bytes: Int) -> Int? {
+        var size = 0
+        let page = entries.indices.dropFirst(max(0, request.skip))
+        for position in page {
+            size += request.size(of: entries[position].version)
+            if size > bytes, position > page.startIndex { return position + 1 }
+        }
+        return nil
+    }
+
     /// Returns views of the first `count` items in the order of the request, so that only those of one page are copied.
-    private func sorted(_ request: RangeRequest, at revision: Revision, count: Int, work: inout Int) throws -> [Entry] {
+    /// - Parameter bytes: The size of the page. Items may be missing after the first one that exceeds it.
+    private func sorted(_ request: RangeRequest, at revision: Revision, count: Int, cutAt bytes: Int, work: inout Int)
+        throws -> [Entry]
+    {
         let target = request.sortTarget
         let isDescending = request.isDescending
         var steps = 0
@@ -101,6 +120,9 @@ extension KeySpace {
         var last: Entry?
         var place = 0
         var heldBytes = 0
+        // `count` assumes the smallest items, so early sorts look for the real end of the page. But the comparisons of
+        // values count as work, which decides the outcome of a command, so their number must not change (rule C10).
+        var kept = target == .value ? count : min(count, Self.firstSort)
         try scan(request.span, at: revision) { version in
             guard request.admits(version) else { return true }
             let number =
@@ -117,12 +139,16 @@ extension KeySpace {
             if heldBytes > Self.sortedBytes { entry.prefix = Array(entry.prefix.prefix(64)) }
             heldBytes += entry.prefix.count
             found.append(entry)
-            if found.count / 2 >= count {
-                try found.sort(by: precedes)
-                found.removeLast(found.count - count)
+            guard found.count / 2 >= kept else { return true }
+            try found.sort(by: precedes)
+            let cut = target == .value ? nil : countThroughCut(of: found, for: request, at: bytes)
+            let needed = min(count, cut ?? count)
+            if needed <= found.count {
+                found.removeLast(found.count - needed)
                 last = found.last
                 heldBytes = found.reduce(0) { $0 + $1.prefix.count }
             }
+            kept = found.count
             return true
         }
         try found.sort(by: precedes)
@@ -149,6 +175,8 @@ extension RangeRequest {
         let isFiltered = minModRevision | maxModRevision | minCreateRevision | maxCreateRevision != 0
         return !countOnly && (isFiltered || sortTarget != .key || skip > 0)
     }
+
+    fileprivate func size(of version: KeyVersion) -> Int { keysOnly ? version.sizeOfKey : version.size }
 
     fileprivate func admits(_ version: KeyVersion) -> Bool {
         let header = version.header

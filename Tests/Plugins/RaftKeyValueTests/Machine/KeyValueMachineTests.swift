@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftTesting
 import Testing
 
 @testable import RaftKeyValue
@@ -36,6 +37,43 @@ struct KeyValueMachineTests {
                 try store.apply(.delete(DeleteRequest(.all)))
             }
             #expect(pages == (isDescending && target != .version ? [[6, 5], [4, 3], [2]] : [[0, 1], [2, 3], [4]]))
+        }
+    }
+
+    @Test(
+        "Pages that are sorted by a number have each item once, and those by a revision skip only its ties",
+        arguments: [RangeRequest.SortTarget.modRevision, .createRevision, .version], [false, true])
+    mutating func sortedPages(_ target: RangeRequest.SortTarget, isDescending: Bool) throws {
+        var random = SeededRandom(seed: 7)
+        let largestRevision = 40
+        for _ in 0..<60 {
+            let numbers = (0..<400).shuffled(using: &random).prefix(.random(in: 1...largestRevision, using: &random))
+            let puts = numbers.map { number in
+                let value = [UInt8](repeating: 1, count: .random(in: 0...100, using: &random))
+                return KeyValueOperation.put(key: [UInt8(number / 256), UInt8(number % 256)], value: value)
+            }
+            try store.apply(.transaction(KeyValueTransaction(then: puts)))
+        }
+        func rank(_ item: KeyValueItem) -> Int64 {
+            let number =
+                target == .version ? item.version : target == .modRevision ? item.modRevision : item.createRevision
+            return isDescending ? -number : number
+        }
+        // The sort is stable, and the items are in the order of their keys.
+        let expected = try store.machine.items.filter { $0.modRevision >= 9 }.sorted { rank($0) < rank($1) }
+        for (bytes, skip) in [(1000, 0), (4000, 3), (20_000, 150)] {
+            var first = RangeRequest(.all, sortTarget: target, isDescending: isDescending)
+            first.minModRevision = 9
+            first.skip = skip
+            var items: [KeyValueItem] = []
+            var next = Optional(first)
+            while let request = next {
+                let page = try store.machine.range(request, cutAt: bytes)
+                items += page.items
+                next = request.next(after: page)
+                if target != .version { #expect(next?.skip ?? 0 <= largestRevision) }
+            }
+            #expect(items == Array(expected.dropFirst(skip)), "pages of \(bytes) bytes")
         }
     }
 
