@@ -105,7 +105,11 @@ struct TransactionTests {
             ("CREATE TABLE v (a)", "INSERT INTO t VALUES (1)", false),
             ("INSERT INTO f VALUES ('b')", "INSERT INTO t VALUES (1)", false),
             ("INSERT INTO r VALUES (2, 0, 1)", "INSERT INTO t SELECT id FROM r", false),
-            ("DELETE FROM u", "INSERT INTO r VALUES (1, 0, 1)", true),
+            // These fail before they have changed the virtual table.
+            ("DELETE FROM u", "INSERT INTO r VALUES (1, 0, 1)", false),
+            ("INSERT INTO w VALUES (1)", "INSERT INTO w VALUES (1)", false),
+            ("DELETE FROM u", "INSERT INTO r VALUES (2, 0, 1), (1, 0, 1)", true),
+            ("INSERT INTO w VALUES (1)", "INSERT INTO w VALUES (2), (1)", true),
             // The second run comes from the cache, and only its trigger names the virtual table.
             ("INSERT INTO u VALUES (1)", "INSERT INTO u VALUES (1)", true),
             ("CREATE VIRTUAL TABLE v USING fts5 (a)", "INSERT INTO t VALUES (1)", true),
@@ -117,7 +121,8 @@ struct TransactionTests {
             """
             CREATE TABLE t (a UNIQUE); CREATE TABLE u (a UNIQUE); CREATE VIRTUAL TABLE f USING fts5 (a);
             CREATE VIRTUAL TABLE r USING rtree (id, x, y); INSERT INTO r VALUES (1, 0, 1);
-            CREATE TRIGGER x BEFORE INSERT ON u BEGIN INSERT INTO f VALUES ('a'); END
+            CREATE TRIGGER x BEFORE INSERT ON u BEGIN INSERT INTO f VALUES ('a'); END;
+            CREATE TABLE w (a UNIQUE); CREATE TRIGGER y AFTER INSERT ON w BEGIN INSERT INTO f VALUES ('d'); END
             """)
         let draft = bench.machine.draft
         var writes = Draft.Writes(foreignKeys: nil)

@@ -306,6 +306,7 @@ final class Draft: @unchecked Sendable {
             try open.updateSavepoints(for: writes)
             try raw.run("SAVEPOINT raft_statement")
             let virtualTableChanges = open.connection.virtualTableChanges
+            let changes = sqlite3_total_changes64(raw.handle)
             do {
                 let result = try open.connection.write(
                     statement, with: inputs, key: writes.transaction.key, &open.totals)
@@ -314,6 +315,11 @@ final class Draft: @unchecked Sendable {
                 return (result, open.totals.limitFactor)
             } catch let error as SQLError {
                 let wasRolledBack = !raw.isInTransaction
+                // A virtual table stores what it remembers with statements of its own, which SQLite counts. So a
+                // duplicate key before the trigger of a search table need not repeat the whole transaction.
+                if !wasRolledBack, sqlite3_total_changes64(raw.handle) == changes, !open.connection.hasChangedSchema {
+                    open.connection.virtualTableChanges = virtualTableChanges
+                }
                 if try wasRolledBack || open.meter.isExceeded
                     || !open.undo(to: "raft_statement", after: virtualTableChanges)
                 {
