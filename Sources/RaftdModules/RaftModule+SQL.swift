@@ -20,6 +20,12 @@ extension RaftModule {
                 "maximumMemory", .bytes(in: (64 << 20)...(1 << 40)), default: "1GiB",
                 summary: "The memory that SQLite may use for all statements together"),
             SettingKey(
+                "maximumResultBytes", .bytes(in: (1 << 20)...(1 << 30)), default: "16MiB",
+                summary: "The memory that the results of a query may take; with a cursor, that of one row"),
+            SettingKey(
+                "maximumCursors", .integer(in: 1...1000), default: 64,
+                summary: "The results of more than 1 MiB that clients may stream at once"),
+            SettingKey(
                 "maximumTransactions", .integer(in: 1...1000), default: 64,
                 summary: "The transactions that may read before their first write, without those that wait for the lock"
             ),
@@ -36,6 +42,8 @@ extension RaftModule {
             var options = SQLiteMachine.Options()
             options.queryTimeout = try context.duration("queryTimeout")
             options.maximumMemory = try context.bytes("maximumMemory")
+            options.maximumResultBytes = try context.bytes("maximumResultBytes")
+            options.maximumCursors = try context.integer("maximumCursors")
             options.maximumTransactions = try context.integer("maximumTransactions")
             options.maximumReadOnlyTransactions = try context.integer("maximumReadOnlyTransactions")
             options.holdTimeout = try context.duration("holdTimeout")

@@ -27,6 +27,13 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         ///
         /// A command that needs more halts the state machine, until the node starts with a higher limit.
         public var maximumMemory: Int?
+        /// The memory that the results of a query may take, in bytes. With an ``SQLCursor``, it limits each row.
+        public var maximumResultBytes: Int {
+            get { limits.queryBytes }
+            set { limits.queryBytes = newValue }
+        }
+        /// The number of cursors that may have pages on this member. Each has a temporary file.
+        public var maximumCursors = 64
 
         /// The number of transactions that may read from a snapshot before their first write, on this member.
         ///
@@ -44,6 +51,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         // For tests.
         var limits = SQLConnection.Limits()
         var slowQueries = SlowQueries.Limit()
+        var cursorTimeout = Duration.seconds(60)
 
         public init() {}
     }
@@ -74,6 +82,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     let options: Options
     let draft: Draft
     let transactions = OpenTransactions()
+    let cursors: OpenCursors
     /// The number of successful commands, with those of the open batch; nil until it is read from the database.
     private var commandCount: Int64?
     private var hasUncommittedCommands = false
@@ -104,6 +113,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         self.database = database
         self.options = options
         draft = Draft(limits: options.limits, file: database.readers.openFile)
+        cursors = OpenCursors(beside: database.path, quota: database.queryQuota, options: options)
         database.onLogLimit = transactions.abortSnapshots
     }
 
@@ -283,7 +293,9 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     ///
     /// - Throws: `CommandRefused` with an ``SQLError``.
     public func answer(_ statements: [SQLStatement]) throws -> [SQLResult] {
-        do { return try withReader { try $0.query(statements) } } catch let error as SQLError {
+        do {
+            return try CursorRequest(statements)?.answer(from: self) ?? withReader { try $0.query(statements) }
+        } catch let error as SQLError {
             throw CommandRefused(error)
         }
     }
@@ -344,6 +356,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     public func useDiskReserve(_ bytes: Int) { database.useDiskReserve(bytes) }
 
     public func releaseSpace() {
+        cursors.closeAll(where: \.usesDisk)
         // A snapshot keeps the write-ahead log from being emptied.
         if database.logBytes > 2 * CommandBudget.maximumGrowth { transactions.abortSnapshots() }
         draft.ifIdle(database.releaseSpace)
@@ -354,6 +367,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     public func close() {
         transactions.abortAll(because: "this member is stopping")
+        cursors.closeAll()
         draft.close()
         database.close()
         deferredRecords = []

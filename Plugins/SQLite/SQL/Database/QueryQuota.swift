@@ -13,7 +13,7 @@ final class QueryQuota: Sendable {
     struct State {
         /// The value of `RaftOptions.diskReserve`.
         var diskReserve = RaftOptions().diskReserve
-        /// The bytes that running queries have been granted.
+        /// The bytes that running queries and open cursors have been granted.
         fileprivate(set) var used = 0
         /// Measures the disk of a folder. Tests replace it.
         var measure: @Sendable (_ folder: String, _ used: Int) -> DiskSpace? = { folder, _ in
@@ -38,7 +38,7 @@ final class QueryQuota: Sendable {
         }
     }
 
-    fileprivate func take(_ bytes: Int, in folder: String) -> Bool {
+    func take(_ bytes: Int, in folder: String) -> Bool {
         state.withLock { state in
             if let disk = state.measure(folder, state.used) {
                 let left = disk.available - bytes - disk.reserve(atMost: state.diskReserve)
@@ -49,7 +49,7 @@ final class QueryQuota: Sendable {
         }
     }
 
-    fileprivate func release(_ bytes: Int) { state.withLock { $0.used -= bytes } }
+    func release(_ bytes: Int) { state.withLock { $0.used -= bytes } }
 }
 
 /// The temporary files of one read, and their part of the ``QueryQuota``.

@@ -24,7 +24,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         var heavyCommandBytes = 4 << 20
         /// The size of the rows that a command inserts or updates.
         var writtenBytes = 1 << 30
-        /// The memory of the results of a query, or of one statement in an interactive transaction.
+        /// The memory of the results of one write in an interactive transaction.
+        var transactionBytes = 16 << 20
+        /// The memory of the results of a query, or of one row that goes to a cursor.
         var queryBytes = 16 << 20
         var queryTime = Duration.seconds(30)
         /// The slow queries of all connections to the database; nil if they are not limited.
@@ -99,6 +101,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     var growth: PeakGrowth?
     /// The number of statements that have begun to run and may change a virtual table. A draft resets it.
     var virtualTableChanges = 0
+    /// The destination of the rows while a query fills a cursor.
+    var pager: RowPager?
     /// The rules of the running call. Only a draft changes them, because it also runs queries.
     private var rules: StatementRules
     private let isDraft: Bool
@@ -729,7 +733,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             guard code == SQLITE_ROW || code == SQLITE_DONE else { throw lastErrorOfStep() }
             if let refusal = call.findings.refusal { throw refusal }
             // The first step may compile the statement again, with other columns.
-            if result.rows.isEmpty {
+            if result.columns.isEmpty {
                 try countColumns(of: prepared)
                 result.columns = prepared.columns
                 if !rules.isQuery, result.columns.contains(where: StatementRules.isRandom) {
@@ -738,6 +742,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                 result.declaredTypes = prepared.declaredTypes
             }
             guard code == SQLITE_ROW else { break }
+            let earlierBytes = call.resultBytes
             try count(bytes: 0, memory: ResultMemory.row)
             var row: [SQLValue] = []
             row.reserveCapacity(result.columns.count)
@@ -748,8 +753,14 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                 try count(bytes: 8 + bytes, memory: ResultMemory.bytes(of: value))
                 row.append(value)
             }
-            result.rows.append(row)
+            if let pager {
+                try pager.add(row, bytes: call.resultBytes - earlierBytes, to: &result)
+                call.resultBytes = earlierBytes
+            } else {
+                result.rows.append(row)
+            }
         }
+        try pager?.finishPage(of: &result)
         // SQLite's own count has only 32 bits. So the rest of a long statement counts as a whole interval.
         if countsSteps {
             call.steps +=
@@ -883,15 +894,15 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         // No session keeps the rows of a transaction.
         let isKept = !rules.isQuery && !call.isInTransaction
         call.resultBytes += isKept ? bytes : memory
-        var limit = isKept ? limits.commandBytes : limits.queryBytes
+        var limit = isKept ? limits.commandBytes : rules.isQuery ? limits.queryBytes : limits.transactionBytes
         guard call.resultBytes > limit else { return }
+        if rules.isQuery { throw SQLError(resultsExceed: limit, hasCursor: pager != nil) }
         if isKept, version.hasHeavyResults {
             guard call.budget == nil else { throw CommandBudget.exceeded }
             limit = limits.heavyCommandBytes
             guard call.resultBytes > limit else { return }
         }
-        let advice =
-            rules.isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
+        let advice = "read with a query; put many writes in BEGIN and COMMIT"
         throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
     }
 

@@ -64,6 +64,13 @@ public struct SQLError: Error, Hashable, Sendable, Codable, CustomStringConverti
 
     init(aborted reason: String) { self.init(.aborted, "the transaction was rolled back: \(reason); retry it") }
 
+    /// Creates the error of a query whose results take too much memory. With a cursor, only one row counts at a time.
+    init(resultsExceed limit: Int, hasCursor: Bool) {
+        let advice = hasCursor ? "select smaller rows" : "stream them with raftctl sql, /v3/cursor or openCursor"
+        self.init(
+            .limit, "the results have more than \(limit) bytes: \(advice), or raise machine.sql.maximumResultBytes")
+    }
+
     static let conflict = SQLError(
         .conflict, "database is locked: another write has changed what the transaction has read; retry it")
 

@@ -20,6 +20,7 @@ import RaftCore
 /// | statement | the text, a list of values, a list of names with values in the order of the names' bytes |
 /// | output, answer | a list of results |
 /// | result | the columns, the count of rows, their values, the changes, the last row id |
+/// | page of a cursor | a list of values for each row, to the end |
 /// | changes | a signed number; -1 minus its value if a change of the schema has set `changes()` of a connection |
 /// | columns | a list of names; unless it is empty, a list of declared types, with an empty text for none |
 /// | value | 0 (NULL); 1 and a signed number; 2 and 8 bytes, little-endian; 3 and a text; 4 and bytes |
@@ -43,6 +44,13 @@ enum SQLFormat {
         } catch {
             throw SQLError(.invalid, "a message of the state machine sql \(error)")
         }
+    }
+
+    /// Decodes a page of a cursor.
+    static func rows(inPage page: [UInt8]) throws(SQLError) -> [[SQLValue]] {
+        try page.withUnsafeBytes { bytes in
+            Result { () throws(SQLError) in try read(bytes) { try $0.readRows() } }
+        }.get()
     }
 }
 
@@ -131,6 +139,11 @@ extension ByteWriter {
             write(signed: result.implicitChanges.map { ~$0 } ?? Int64(result.changes))
             write(signed: result.lastRowID)
         }
+    }
+
+    mutating func write(row: [SQLValue]) {
+        write(count: row.count)
+        for value in row { write(value) }
     }
 
     private mutating func write(_ value: SQLValue) {
@@ -262,6 +275,12 @@ extension ByteReader {
             result.declaredTypes = types.map { $0.isEmpty ? nil : $0 }
             return result
         }
+    }
+
+    fileprivate mutating func readRows() throws -> [[SQLValue]] {
+        var rows: [[SQLValue]] = []
+        while remaining > 0 { rows.append(try (0..<readCount()).map { _ in try readValue() }) }
+        return rows
     }
 
     private mutating func readValue() throws -> SQLValue {

@@ -59,6 +59,8 @@ public struct SQLResult: Hashable, Sendable, Codable {
     public var declaredTypes: [String?] = []
     /// The rows, each with a value for every column.
     public var rows: [[SQLValue]]
+    /// The pages of an ``SQLCursor`` whose rows follow ``rows``; empty unless the query had a cursor.
+    public var pages = 0..<0
     /// The number of rows that the statement has inserted, updated or deleted, without the work of triggers.
     public var changes: Int
     /// The value of `last_insert_rowid()` after the statement. It is 0 at the start of each batch.

@@ -95,15 +95,24 @@ actor OpenTransaction {
     var hasWrites: Bool { !writes.statements.isEmpty }
 
     /// Runs a statement under the rules of queries.
-    func query(_ statement: SQLStatement, after state: ReplicatedConnection.State) async throws -> SQLResult {
+    func query(_ statement: SQLStatement, after state: ReplicatedConnection.State, into cursor: SQLCursor?) async throws
+        -> SQLResult
+    {
         let inputs = SQLTransaction.Inputs(state)
         return try await read { connection in
-            guard case .reading(let snapshot) = phase, !isReadOnly else {
-                return try connection.query(statement, with: inputs)
+            func run() throws -> SQLResult {
+                try machine.cursors.fill(cursor, on: connection) { try connection.query(statement, with: inputs) }
             }
+            guard case .reading(let snapshot) = phase, !isReadOnly else { return try run() }
             do {
-                let result = try connection.query(statement, with: inputs)
-                record(statement, with: inputs, digest: ResultDigest(of: result), in: snapshot)
+                let result = try run()
+                // The validation repeats the query without a cursor, so it cannot check more than one reply.
+                let whole = if let cursor { try cursor.whole(result) } else { Optional(result) }
+                if let whole {
+                    record(statement, with: inputs, digest: ResultDigest(of: whole), in: snapshot)
+                } else {
+                    snapshot.reads = nil
+                }
                 return result
             } catch let error as SQLError where error.code == .invalid {
                 // The client has learnt something too, such as that a table is missing.

@@ -66,6 +66,7 @@ public actor ReplicatedConnection {
     /// Whether `SAVEPOINT` has begun the open transaction, so that releasing the savepoint commits it.
     private var beganWithSavepoint = false
     private var isExecuting = false
+    private var cursor: SQLCursor?
 
     /// Whether no transaction is open. One that was aborted counts as open until `ROLLBACK` or `COMMIT`.
     public var isAutocommit: Bool { open == nil && !state.hasLostTransaction }
@@ -88,6 +89,9 @@ public actor ReplicatedConnection {
     }
 
     deinit { open?.abort(Draft.cancelled) }
+
+    /// Makes further queries put their rows into a cursor, so that their size has no limit in memory; nil stops that.
+    public func setCursor(_ cursor: SQLCursor?) { self.cursor = cursor }
 
     /// Runs one statement of any kind, including `BEGIN`, `COMMIT`, `ROLLBACK` and savepoints.
     ///
@@ -327,10 +331,12 @@ public actor ReplicatedConnection {
     }
 
     private func query(_ statement: SQLStatement) async throws -> SQLResult {
-        if let open { return try await open.query(statement, after: state) }
+        if let open { return try await open.query(statement, after: state, into: cursor) }
         let inputs = SQLTransaction.Inputs(state)
-        let (result, resetsDeferral) = try await node.read(reads) { reader in
-            let result = try reader.query(statement, with: inputs)
+        let (result, resetsDeferral) = try await node.read(reads) { [cursor] reader in
+            let result = try reader.machine.cursors.fill(cursor, on: reader.connection) {
+                try reader.query(statement, with: inputs)
+            }
             // In SQLite, the query would have been a transaction of its own, whose end turns the pragma off.
             return (result, inputs.defersForeignKeys && reader.connection.beginsTransaction(statement.sql))
         }
