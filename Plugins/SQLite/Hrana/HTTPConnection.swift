@@ -38,12 +38,17 @@ final class HTTPConnection: ChannelDuplexHandler {
         var discarded: BatonSearch?
         /// Whether the connection closes after the response.
         var isLast = false
+
+        /// Whether the client knows chunks. Otherwise a body of unknown length ends with the connection.
+        var acceptsChunks: Bool { head.version == .http1_1 }
     }
 
     private enum Phase {
         case idle
         case running(Running)
         case sending
+        /// Sending a ``PagedBody``. Each part is fetched only after the socket has taken the one before.
+        case streaming(Exchange)
     }
 
     /// A request that has a task.
@@ -248,11 +253,12 @@ final class HTTPConnection: ChannelDuplexHandler {
         if case .idle = phase, incoming == nil { abort(context) }
     }
 
-    /// Whether a request that runs, waits or is still arriving has lost the role that its token gave it (rule N3).
+    /// Whether a request that runs, streams, waits or is still arriving has lost the role that its token gave it (rule N3).
     private var hasRevokedRequest: Bool {
         var unfinished = queue
         if let incoming { unfinished.append(incoming) }
         if case .running(let running) = phase { unfinished.append(running.exchange) }
+        if case .streaming(let exchange) = phase { unfinished.append(exchange) }
         return unfinished.contains { exchange in
             guard case .run(_, let granted) = exchange.action else { return false }
             let current = try? gateway.authenticate(exchange.head.headers, connectionRole: role)
@@ -353,22 +359,55 @@ final class HTTPConnection: ChannelDuplexHandler {
             call.end()
         }
         recordInAuditLog(response, to: exchange)
-        guard let context else { return }
-        meter.addSent(bytes: response.body.count)
-        phase = .sending
-        if isAuthenticated { deadline = context.eventLoop.now + limits.transferTimeout }
         let isLast = exchange.isLast || isQuiescing && queue.isEmpty && incoming == nil
-        let bytes = Self.encode(response, hasBody: exchange.head.method != .HEAD, isLast: isLast)
-        context.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenComplete { [memory = exchange.memory] result in
-            // The response counts until the socket has taken it.
-            withExtendedLifetime(memory) {}
-            guard case .success = result else { return self.abort(context) }
-            self.phase = .idle
-            // A last request that is still arriving was answered early. Its end closes the connection.
-            if exchange.isLast, self.incoming != nil { return }
-            if isLast { return self.abort(context) }
-            self.waitForRequest(context)
+        // Also without a client, because releasing the body closes its cursor.
+        let body = gateway.router.pagedBody(of: response)
+        guard context != nil else { return }
+        guard let body else {
+            meter.addSent(bytes: response.body.count)
+            phase = .sending
+            let bytes = Self.encode(response, hasBody: exchange.head.method != .HEAD, isLast: isLast)
+            return write(bytes) { self.finish(exchange, isLast: isLast, $0) }
         }
+        phase = .streaming(exchange)
+        let framing = exchange.acceptsChunks ? "\r\ntransfer-encoding: chunked" : ""
+        write(Self.encodeHead(status: response.status, framing: framing, isLast: isLast)) {
+            self.sendNextPart(of: body, to: exchange, isLast: isLast, $0)
+        }
+    }
+
+    private func sendNextPart(of body: PagedBody, to exchange: Exchange, isLast: Bool, _ context: ChannelHandlerContext)
+    {
+        context.eventLoop.makeFutureWithTask { await body.nextPart() }.assumeIsolated().whenSuccess { part in
+            self.meter.addSent(bytes: part.count)
+            exchange.memory.add(part.count)
+            // The empty part at the end is also the last chunk.
+            self.write(exchange.acceptsChunks ? Self.encode(chunk: part) : ByteBuffer(bytes: part)) {
+                [count = part.count] context in
+                exchange.memory.add(-count)
+                guard count > 0 else { return self.finish(exchange, isLast: isLast, context) }
+                self.sendNextPart(of: body, to: exchange, isLast: isLast, context)
+            }
+        }
+    }
+
+    /// Writes bytes, and continues when the socket has taken them. A client that stalls runs into the deadline.
+    private func write(_ bytes: ByteBuffer, then next: @escaping (ChannelHandlerContext) -> Void) {
+        guard let context else { return }
+        if isAuthenticated { deadline = context.eventLoop.now + limits.transferTimeout }
+        context.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenComplete { result in
+            guard case .success = result else { return self.abort(context) }
+            next(context)
+        }
+    }
+
+    /// Continues after the socket has taken a whole response. Until then, `exchange` keeps its memory counted.
+    private func finish(_ exchange: Exchange, isLast: Bool, _ context: ChannelHandlerContext) {
+        phase = .idle
+        // A last request that is still arriving was answered early. Its end closes the connection.
+        if exchange.isLast, incoming != nil { return }
+        if isLast { return abort(context) }
+        waitForRequest(context)
     }
 
     /// Continues after a response, unless no further request may follow.
@@ -408,14 +447,29 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     /// Returns the head and the body in one buffer, so that they take one system call and one record of TLS.
     private static func encode(_ response: Response, hasBody: Bool, isLast: Bool) -> ByteBuffer {
-        var bytes = ByteBufferAllocator().buffer(capacity: response.body.count + 192)
-        bytes.writeString("HTTP/1.1 \(response.status) ")
-        bytes.writeString(HTTPResponseStatus(statusCode: response.status).reasonPhrase)
-        bytes.writeStaticString("\r\ncontent-type: application/json\r\ncontent-length: ")
-        bytes.writeString(String(response.body.count))
-        if response.status == 401 { bytes.writeStaticString("\r\nwww-authenticate: Bearer") }
-        bytes.writeStaticString(isLast ? "\r\nconnection: close\r\n\r\n" : "\r\n\r\n")
+        let count = response.body.count
+        var bytes = encodeHead(
+            status: response.status, framing: "\r\ncontent-length: \(count)", isLast: isLast, bodyBytes: count)
         if hasBody { bytes.writeBytes(response.body) }
+        return bytes
+    }
+
+    private static func encodeHead(status: Int, framing: String, isLast: Bool, bodyBytes: Int = 0) -> ByteBuffer {
+        var bytes = ByteBufferAllocator().buffer(capacity: bodyBytes + 192)
+        bytes.writeString("HTTP/1.1 \(status) ")
+        bytes.writeString(HTTPResponseStatus(statusCode: status).reasonPhrase)
+        bytes.writeStaticString("\r\ncontent-type: application/json")
+        bytes.writeString(framing)
+        if status == 401 { bytes.writeStaticString("\r\nwww-authenticate: Bearer") }
+        bytes.writeStaticString(isLast ? "\r\nconnection: close\r\n\r\n" : "\r\n\r\n")
+        return bytes
+    }
+
+    private static func encode(chunk: [UInt8]) -> ByteBuffer {
+        var bytes = ByteBufferAllocator().buffer(capacity: chunk.count + 16)
+        bytes.writeString(String(chunk.count, radix: 16) + "\r\n")
+        bytes.writeBytes(chunk)
+        bytes.writeStaticString("\r\n")
         return bytes
     }
 }

@@ -7,6 +7,8 @@ struct Limits: Sendable {
     /// The size of the body of a request. A command of 4 MiB fits, also in Base64.
     var requestBytes = 8 << 20
     /// The size of a response beyond which it gets no more rows.
+    ///
+    /// The rows in the pages of a cursor do not count.
     var responseBytes = 32 << 20
     /// The memory of all requests and responses together.
     var bufferedBytes = 256 << 20
@@ -33,7 +35,7 @@ struct Limits: Sendable {
     var clusterTimeout = Duration.seconds(7)
     /// The time in which a client without a role must show a token. Until then it takes the place of another one.
     var authenticationTimeout = TimeAmount.seconds(5)
-    /// The time in which a client must send a whole request, and read a whole response.
+    /// The time in which a client must send a whole request, and read a whole response or one page of a cursor.
     var transferTimeout = TimeAmount.seconds(60)
     /// The time after which a connection without requests is closed.
     var idleTimeout = TimeAmount.minutes(10)

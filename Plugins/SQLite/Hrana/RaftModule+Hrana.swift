@@ -18,6 +18,9 @@ extension RaftModule {
             SettingKey(
                 "reads", .choice(["linearizable", "lease", "stale"]), default: "linearizable",
                 summary: "The guarantee of queries outside transactions"),
+            SettingKey(
+                "maximumResponseBytes", .bytes(in: (8 << 20)...(256 << 20)), default: "32MiB",
+                summary: "The size of a response, without the rows that a cursor streams"),
         ]
         #if SQLite
         return .gateway(
@@ -30,9 +33,12 @@ extension RaftModule {
                     case "stale": .stale
                     default: .linearizable
                     }
+                var limits = Limits()
+                limits.responseBytes = try context.bytes("maximumResponseBytes")
+                limits.bufferedBytes = max(limits.bufferedBytes, 2 * limits.responseBytes)
                 return try HranaGateway(
                     node, relay: context.gatewayRelay, tokensPath: try? context.text("tokens"),
-                    reads: reads, isReady: { context.nodeIsReady })
+                    limits: limits, reads: reads, isReady: { context.nodeIsReady })
             })
         #else
         @Sendable func reject(_ context: ModuleContext) throws -> Never {

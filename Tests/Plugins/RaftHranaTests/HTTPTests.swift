@@ -64,8 +64,8 @@ struct HTTPTests {
 
     private func get(_ path: String, _ headers: String = "") -> String { "GET \(path) HTTP/1.1\r\n\(headers)\r\n" }
 
-    private func post(_ body: String, _ headers: String = "") -> String {
-        "POST /v3/pipeline HTTP/1.1\r\n\(headers)content-length: \(body.utf8.count)\r\n\r\n\(body)"
+    private func post(_ body: String, _ headers: String = "", to target: String = "/v3/pipeline HTTP/1.1") -> String {
+        "POST \(target)\r\n\(headers)content-length: \(body.utf8.count)\r\n\r\n\(body)"
     }
 
     /// Runs `body` with the path of a socket on which the leader's gateway listens.
@@ -428,6 +428,65 @@ struct HTTPTests {
         let error = #expect(throws: Tokens.Problem.self) { try Tokens("read \(Self.def)\r\n\n\(line)", path: "f") }
         #expect(error?.description.hasPrefix("f:3: \(problem)") == true)
         #expect(error?.description.contains("secret") == false)
+    }
+
+    @Test("A large cursor comes in chunks, or for HTTP/1.0 until the connection closes", arguments: ["1.1", "1.0"])
+    func largeCursor(version: String) async throws {
+        try await serve { cluster, socket in
+            let request = post("{\(batch([step(numbers(17))]))}", to: "/v3/cursor HTTP/\(version)")
+            let text = try await Client(of: socket, sending: request + get("/v3", Self.last)).received.get()
+            // JSON has no carriage returns, so they separate the lines of HTTP.
+            let lines = text.components(separatedBy: "\r\n")
+            let start = try #require(lines.firstIndex(of: "")) + 1
+            var entries = lines[start]
+            if version == "1.1" {
+                let end = try #require(lines.firstIndex(of: "0"))
+                let chunks = stride(from: start, to: end, by: 2).map { (size: lines[$0], text: lines[$0 + 1]) }
+                #expect(lines[..<start].contains("transfer-encoding: chunked"))
+                #expect(chunks.allSatisfy { Int($0.size, radix: 16) == $0.text.utf8.count })
+                #expect(lines[end...].starts(with: ["0", "", "HTTP/1.1 200 OK"]))
+                entries = chunks.map(\.text).joined()
+            }
+            #expect(outline(ofEntries: entries) == ["baton"] + outline(ofStepWithRows: 17))
+            #expect(await eventually { await cluster.cursors == 0 && cluster.leader.buffers.used == 0 })
+        }
+    }
+
+    /// The end of a client that does not read its cursor.
+    enum Ending: CaseIterable { case timeout, disconnect, revocation }
+
+    @Test("A reader that stalls holds one part, until it is cut off or leaves (N3)", .slow, arguments: Ending.allCases)
+    func stalledReader(ending: Ending) async throws {
+        try await Cluster.run { cluster in
+            let file = URL(filePath: cluster.directory.path + "/tokens")
+            try Data("read \(Self.abc)".utf8).write(to: file)
+            var limits = Limits()
+            limits.transferTimeout = ending == .timeout ? .seconds(3) : .hours(1)
+            let gateway = try HranaGateway(
+                cluster.nodes[0], relay: Cluster.noRelay, tokensPath: file.path, limits: limits)
+            let socket = cluster.directory.path + "/hrana.sock"
+            let server = try GatewayServer(gateway, listeningOn: "unix:" + socket)
+            try await server.listen()
+            let running = Task { try await server.run() }
+
+            let client = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .channelOption(.autoRead, value: false).connect(unixDomainSocketPath: socket).get()
+            let body = "{\(batch([step(numbers(100))]))}"
+            try await client.writeAndFlush(
+                ByteBuffer(string: post(body, "authorization: Bearer abc\r\n", to: "/v3/cursor HTTP/1.1")))
+            // The response counts with its first part, and that part once more while it is written.
+            #expect(await eventually { gateway.buffers.used > 3 << 19 })
+            #expect(gateway.buffers.used < 3 << 20)
+            if ending == .disconnect { try await client.close() }
+            if ending == .revocation {
+                try Data().write(to: file)
+                try server.reloadCredentials()
+            }
+            #expect(await eventually { await cluster.cursors == 0 && gateway.buffers.used == 0 })
+            client.close(promise: nil)
+            running.cancel()
+            try await running.value
+        }
     }
 
     /// The state of a request when its token is revoked.

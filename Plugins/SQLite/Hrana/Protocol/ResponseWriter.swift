@@ -18,6 +18,7 @@ struct ResponseWriter {
     /// The number of bytes that are counted in ``memory``.
     private var counted = 0
     private var firstError: HranaError.Code?
+    private var gaps: [PagedRows.Gap] = []
 
     init(for endpoint: Endpoint, limit: Int, memory: MemoryBudget.Share) {
         self.endpoint = endpoint
@@ -28,7 +29,8 @@ struct ResponseWriter {
     }
 
     /// Returns the response, in which the baton precedes the results.
-    mutating func finish(baton: Baton?) -> Response {
+    /// - Parameter cursor: The cursor with which the queries have run.
+    mutating func finish(baton: Baton?, cursor: SQLCursor? = nil) -> Response {
         var start = JSONWriter()
         start.write(#"{"baton":"#)
         start.write(string: baton?.text)
@@ -36,7 +38,9 @@ struct ResponseWriter {
         if endpoint == .pipeline { json.write("]}") }
         json.bytes.insert(contentsOf: start.bytes, at: 0)
         memory.add(json.bytes.count - counted)
-        return Response(body: json.bytes, error: firstError, baton: baton)
+        let gaps = gaps.map { PagedRows.Gap(offset: start.bytes.count + $0.offset, pages: $0.pages) }
+        let pagedRows = gaps.isEmpty ? nil : cursor?.finish().map { PagedRows(cursor: $0, gaps: gaps) }
+        return Response(body: json.bytes, error: firstError, baton: baton, pagedRows: pagedRows)
     }
 
     // MARK: Operations
@@ -135,6 +139,9 @@ struct ResponseWriter {
             json.write(#"{"type":"row","row":"#)
             try write(row, of: result, orTruncateTo: start)
             json.write("}\n")
+        }
+        if !result.pages.isEmpty {
+            gaps.append(PagedRows.Gap(offset: json.bytes.count, pages: result.pages))
         }
         json.write(#"{"type":"step_end","#)
         json.write(changesOf: result)
@@ -238,7 +245,8 @@ struct ResponseWriter {
         json.bytes.removeSubrange(start...)
         let reason = isTooLarge ? "the response would exceed \(limit) bytes" : "the gateway is out of memory for rows"
         if hasChanged { throw HranaError(.outcomeUnknown, "the statement has run, but its rows are lost: \(reason)") }
-        throw isTooLarge ? HranaError(.tooBig, "\(reason): select fewer rows") : HranaError(busy: reason)
+        let advice = "stream the rows from /v3/cursor, or raise gateways.hrana.maximumResponseBytes"
+        throw isTooLarge ? HranaError(.tooBig, "\(reason): \(advice)") : HranaError(busy: reason)
     }
 
     /// Records an error for the metrics, and returns it, with a short message if the response is at its limit.
@@ -257,6 +265,25 @@ extension JSONWriter {
         write(#","code":"#)
         write(string: error.code.name)
         write("}")
+    }
+
+    /// Writes the entries of a cursor for the rows of a page.
+    mutating func write(entriesOf rows: [[SQLValue]]) {
+        for row in rows {
+            write(#"{"type":"row","row":["#)
+            for value in row {
+                separate()
+                write(value: value)
+            }
+            write("]}\n")
+        }
+    }
+
+    /// Writes the entry with which a cursor ends early.
+    mutating func write(entryOf error: HranaError) {
+        write(#"{"type":"error","error":"#)
+        write(error)
+        write("}\n")
     }
 
     fileprivate mutating func write(columns: [String], types: [String?]) {

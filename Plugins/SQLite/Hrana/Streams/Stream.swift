@@ -93,7 +93,10 @@ struct Stream {
     private mutating func execute(_ statement: Request.Statement) async throws(HranaError) -> SQLResult {
         let sql = try await sqlToRun(statement.text)
         var result = try await execute(SQLStatement(sql, statement.parameters, named: statement.named))
-        if !statement.wantsRows { result.rows = [] }
+        if !statement.wantsRows {
+            result.rows = []
+            result.pages = 0..<0
+        }
         return result
     }
 

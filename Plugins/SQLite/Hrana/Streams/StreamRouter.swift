@@ -13,6 +13,16 @@ final class StreamRouter: Sendable {
         case other(NodeID)
     }
 
+    /// The first byte of a relayed request.
+    private enum Relayed: UInt8 {
+        /// The request of a client, with the raw value of its ``Endpoint``. The response is complete.
+        case pipeline, wholeCursor
+        /// The request of a client, whose response may have ``PagedRows``.
+        case pagedCursor
+        /// A request of ``CursorPages``.
+        case page
+    }
+
     private let node: any RaftNode<SQLiteMachine>
     private let relay: GatewayRelay
     private let reads: ReadGuarantee
@@ -74,16 +84,19 @@ final class StreamRouter: Sendable {
         -> Response
     {
         let request = Request(body, to: endpoint)
-        guard request.needsLeader else { return await serveHere(request, as: role, memory: memory) }
+        func serveLocally() async -> Response {
+            await serveHere(request, as: role, memory: memory, isPaged: endpoint == .cursor)
+        }
+        guard request.needsLeader else { return await serveLocally() }
         let deadline = ContinuousClock.now + limits.leaderTimeout
         var reason = "the cluster has no leader"
         repeat {
             switch leader.withLock({ $0 }) {
             case .unknown: break
-            case .thisNode: return await serveHere(request, as: role, memory: memory)
+            case .thisNode: return await serveLocally()
             case .other(let id):
                 do {
-                    let reply = try await relay.send([endpoint.rawValue] + body, role: role, to: id)
+                    let reply = try await send(body, to: endpoint, as: role, on: id)
                     if let response = await accept(reply, from: id, memory: memory) { return response }
                     let reason = "the leader's response was dropped"
                     return await fail(lost: request, of: role, because: reason, memory: memory)
@@ -134,15 +147,31 @@ final class StreamRouter: Sendable {
 
     /// Serves a request that another member has relayed.
     func serveRelayed(_ bytes: [UInt8], as role: ClientRole, memory: MemoryBudget.Share) async -> Response {
-        guard let endpoint = bytes.first.flatMap(Endpoint.init) else {
+        guard let kind = bytes.first.flatMap(Relayed.init) else {
             return Response(rejecting: HranaError(.notFound, "the leader does not know this kind of request"))
         }
-        return await serveHere(Request(Array(bytes.dropFirst()), to: endpoint), as: role, memory: memory)
+        let body = Array(bytes.dropFirst())
+        guard kind != .page else { return await CursorPages.serve(body, on: node) }
+        let request = Request(body, to: kind == .pipeline ? .pipeline : .cursor)
+        return await serveHere(request, as: role, memory: memory, isPaged: kind == .pagedCursor)
+    }
+
+    /// Returns the body of a response with paged rows, which closes their cursor when it is released; else nil.
+    func pagedBody(of response: Response) -> PagedBody? {
+        guard let rows = response.pagedRows else { return nil }
+        let pages = CursorPages(of: rows.cursor) { [node, relay] request throws(RaftError) in
+            guard let holder = rows.holder else { return await CursorPages.serve(request, on: node) }
+            return Response(relayed: try await relay.send([Relayed.page.rawValue] + request, role: .read, to: holder))
+        }
+        return PagedBody(response.body, filling: rows.gaps, from: pages)
     }
 
     // MARK: On this node
 
-    private func serveHere(_ request: Request, as role: ClientRole, memory: MemoryBudget.Share) async -> Response {
+    /// - Parameter isPaged: Whether the response may leave rows in a cursor.
+    private func serveHere(_ request: Request, as role: ClientRole, memory: MemoryBudget.Share, isPaged: Bool) async
+        -> Response
+    {
         guard var stream = takeStream(for: request) else {
             return Response(rejecting: HranaError(.streamExpired, "\(Self.reasonForMissingStream): open a new one"))
         }
@@ -155,10 +184,13 @@ final class StreamRouter: Sendable {
             return Response(rejecting: error)
         }
         var output = ResponseWriter(for: request.endpoint, limit: limits.responseBytes, memory: memory)
+        let cursor = isPaged ? SQLCursor() : nil
+        if isPaged { await stream.connection.setCursor(cursor) }
         for operation in operations { await stream.run(operation, into: &output) }
+        if isPaged { await stream.connection.setCursor(nil) }
         // The client will never get the baton, and others may wait for the write lock.
         if Task.isCancelled { await stream.close() }
-        var response = output.finish(baton: stream.isClosed ? nil : await suspend(stream))
+        var response = output.finish(baton: stream.isClosed ? nil : await suspend(stream), cursor: cursor)
         response.audited = stream.audited
         return response
     }
@@ -200,9 +232,21 @@ final class StreamRouter: Sendable {
 
     // MARK: On the leader
 
+    private func send(_ body: [UInt8], to endpoint: Endpoint, as role: ClientRole, on leader: NodeID)
+        async throws(RaftError) -> [UInt8]
+    {
+        if endpoint == .cursor {
+            let reply = try await relay.send([Relayed.pagedCursor.rawValue] + body, role: role, to: leader)
+            // A leader of release 0.1.0 does not know that kind of request, and has run nothing.
+            guard reply.starts(with: "\(HranaError.Code.notFound.status),".utf8) else { return reply }
+        }
+        return try await relay.send([endpoint.rawValue] + body, role: role, to: leader)
+    }
+
     /// Returns the leader's response; nil if it is malformed, there is no memory for it, or the client has gone.
     private func accept(_ reply: [UInt8], from leader: NodeID, memory: MemoryBudget.Share) async -> Response? {
-        guard let response = Response(relayed: reply) else { return nil }
+        guard var response = Response(relayed: reply) else { return nil }
+        response.pagedRows?.holder = leader
         if !Task.isCancelled, memory.reserve(response.body.count) { return response }
         if let baton = response.baton {
             await closeStream(of: baton, on: leader)
