@@ -8,7 +8,6 @@ import RaftCore
 import RaftFiles
 import RaftMembership
 import RaftSQLite
-import RaftTracing
 #endif
 
 /// The command `raftctl sql`.
@@ -16,8 +15,9 @@ struct RunSQLCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sql", abstract: "Runs SQL statements as one transaction, and prints their rows.",
         discussion: """
-            The cluster must run the state machine sql. Statements that only read are a query. Others are a command, \
-            which is applied exactly once. If a statement fails, nothing is changed, and the exit code is 4. \
+            The cluster must run the state machine sql. Statements that only read are a query, whose rows are \
+            streamed, and which may take 60s by default. Others are a command, which is applied exactly once. \
+            If a statement fails, nothing is changed, and the exit code is 4. \
             Scripts with BEGIN, COMMIT and PRAGMA foreign_keys work unchanged, such as dumps and migrations. \
             If every line of a script ends in CRLF, that is read as LF.
 
@@ -70,18 +70,17 @@ extension RunSQLCommand {
 extension RunSQLCommand {
     func run() async throws {
         if let export { return try await write(to: export) }
-        let statements = [try statement()]
-        let client = try global.client(isOperator: false, machine: SQLiteMachine.name, expectsSlowCalls: true)
+        let statement = try statement()
+        let client = try makeClient()
         do {
-            if let results = try await query(statements, with: client) {
-                try show(results, index: nil)
-            } else {
-                let (results, index) = try await apply(SQLBatch(statements), with: client)
-                try show(results, index: index, summary: Self.summary(of: results))
+            if try await !showQuery(statement, watchedBy: client) {
+                let (results, index) = try await apply(SQLBatch([statement]), with: client)
+                try await SQLOutput(format: global.output).show(results, index: index?.rawValue)
+                if global.output == .text { try StandardOutput.write(Self.summary(of: results)) }
             }
         } catch var failure as Failure {
             guard let error = failure.refusal as? SQLError else { throw failure }
-            if readsScript, let line = error.line(in: statements[0].sql) {
+            if readsScript, let line = error.line(in: statement.sql) {
                 failure.message = "line \(line) of \(file ?? "standard input"): \(failure.message)"
             }
             throw failure
@@ -129,14 +128,53 @@ extension RunSQLCommand {
 
     // MARK: Calls
 
-    /// Sends statements as a query. Returns nil if they may write, which only SQLite can tell.
-    private func query(_ statements: [SQLStatement], with client: RaftClient) async throws(Failure) -> [SQLResult]? {
+    private func makeClient(defaultTimeout: Duration = .seconds(5)) throws(Failure) -> RaftClient {
+        try global.client(
+            defaultTimeout: defaultTimeout, isOperator: false, machine: SQLiteMachine.name, expectsSlowCalls: true)
+    }
+
+    /// Runs statements as a query, and prints their rows. Returns false if they may write, which only SQLite can tell.
+    ///
+    /// A large query takes longer than the default timeout, so it gets a client with a longer one. If it is not
+    /// answered soon, `watchdog` asks too, so that a cluster that is down is still reported within seconds.
+    private func showQuery(_ statement: SQLStatement, watchedBy watchdog: RaftClient) async throws -> Bool {
+        let client = try makeClient(defaultTimeout: .seconds(60))
+        let database = client.machine(SQLiteMachine.self)
+        let guarantee = freshness.guarantee
+        let answer: (results: [SQLResult], cursor: SQLCursor.ID?)
         do {
-            return try await client.machine(SQLiteMachine.self).query(statements, freshness.guarantee)
-        } catch {
-            if error.refusal(as: SQLError.self)?.code == .notReadOnly { return nil }
+            answer = try await withThrowingTaskGroup { group in
+                group.addTask { try await database.openCursor(statement, guarantee: guarantee) }
+                group.addTask { [isWatching = global.givenTimeout == nil] in
+                    while true {
+                        try await Task.sleep(for: .seconds(1))
+                        if isWatching { _ = try await watchdog.machine(SQLiteMachine.self).query([], guarantee) }
+                    }
+                }
+                defer { group.cancelAll() }
+                return try await group.next() ?? ([], nil)
+            }
+        } catch let error as RaftError {
+            if error.refusal(as: SQLError.self)?.code == .notReadOnly { return false }
             throw Self.failure(error, isChange: false)
         }
+        var output = SQLOutput(format: global.output)
+        output.fetch = { page throws(Failure) in
+            do throws(RaftError) {
+                return try await database.rows(onPage: page, ofCursor: answer.cursor ?? "", guarantee: guarantee)
+            } catch {
+                throw Self.failure(error, isChange: false)
+            }
+        }
+        var failure: Failure?
+        do { try await output.show(answer.results) } catch { failure = error }
+        // Also after a broken pipe, as from `head`. But after a timeout, this would wait for another one.
+        if let cursor = answer.cursor, failure?.isTemporary != true {
+            await database.closeCursor(cursor, guarantee: guarantee)
+        }
+        await client.close()
+        if let failure { throw failure }
+        return true
     }
 
     private func apply(_ command: SQLBatch, with client: RaftClient) async throws -> ([SQLResult], LogIndex?) {
@@ -170,18 +208,6 @@ extension RunSQLCommand {
     }
 
     // MARK: Output
-
-    private func show(_ results: [SQLResult], index: LogIndex?, summary: String? = nil) throws(Failure) {
-        guard global.output == .text else {
-            return try StandardOutput.write(json: ["index": index?.rawValue, "results": results])
-        }
-        let tables = results.filter { !$0.columns.isEmpty }.map { result in
-            var table = TextTable(heads: result.columns.map(EscapedText.line))
-            for row in result.rows { table.add(row.map(\.description)) }
-            return table.text
-        }
-        try StandardOutput.write(tables.joined(separator: "\n") + (summary ?? ""))
-    }
 
     private static func summary(of results: [SQLResult]) -> String {
         let changes = results.reduce(0) { $0 + $1.changes }

@@ -57,6 +57,22 @@ extension RealProcesses {
             #expect(Self.text(of: names, in: export) == "a,b,c,t")
         }
 
+        @Test("It streams a result beyond the limit of a reply, and closes its cursor")
+        func largeResult() async throws {
+            let settings = [
+                "machine.module": "sql", "machine.sql.maximumResultBytes": "1MiB", "machine.sql.maximumCursors": "1",
+            ]
+            let cluster = try await ProcessCluster.started(size: 1, settings)
+            let sql = """
+                WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 30000) SELECT i FROM n
+                """
+            let numbers = (1...30_000).map(String.init)
+            let table = try await cluster.raftctl(["sql", sql])
+            #expect(table.output == "i\n" + numbers.joined(separator: "\n") + "\n", "\(table.error)")
+            let json = try await cluster.raftctl(["sql", "--output", "json", sql])
+            #expect(json.output.hasSuffix(#""rows":[[\#(numbers.joined(separator: "],["))]]}]}\#n"#), "\(json.error)")
+        }
+
         @Test("A database survives raftd recover, and a backup or an export raftd restore (Q1)")
         func recovery() async throws {
             let cluster = try await ProcessCluster.started(size: 1, ["machine.module": "sql"])
