@@ -109,7 +109,7 @@ class Connection(turso_serverless.Connection):
 
 
 class Cursor(turso_serverless.Cursor):
-    """A cursor, which has all rows of its statement in memory."""
+    """A cursor, which decodes the rows of a query as they are fetched. Later statements do not affect them."""
 
     def execute(self, sql, parameters=()):
         super().execute(sql, parameters)
@@ -117,7 +117,14 @@ class Cursor(turso_serverless.Cursor):
             self._rowcount = -1
         elif self.description:
             self._rowcount = len(self._rows)  # RETURNING gives a row for each changed one.
+        self._rows = iter(self._rows)
         return self
+
+    def fetchone(self):
+        self._ensure_open()
+        # The base class leaves an empty list where there are no rows.
+        row = next(iter(self._rows), None)
+        return None if row is None else self._apply_row_factory(row)
 
     def executemany(self, sql, seq_of_parameters):
         self._ensure_open()

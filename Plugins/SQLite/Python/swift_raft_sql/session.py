@@ -54,7 +54,10 @@ class Session:
             self._retry(self._open_stream)
 
     def execute_stmt(self, sql, args=None, named_args=None, want_rows=True, begin=None):
-        """Runs a statement. If no transaction is open, the statement `begin` opens one in the same request."""
+        """Runs a statement. If no transaction is open, the statement `begin` opens one in the same request.
+
+        The rows of the result are an iterator for a query, and otherwise a list.
+        """
         results = self._execute(sql, [_make_step(sql, args, named_args, want_rows)], begin)
         return self._decode(results[-1] if results else None)
 
@@ -81,6 +84,8 @@ class Session:
     def _execute(self, sql, steps, begin):
         """Runs steps of one statement in one request, until one fails. Returns the results, with that of `begin`."""
         keyword = _first_keyword(sql)
+        # A write after WITH works through a cursor too, but the rows of `executemany` need a result each.
+        is_query = steps[-1]["stmt"]["want_rows"] and keyword in ("SELECT", "VALUES", "WITH")
         with self._lock:
             if keyword == "ROLLBACK" and not re.search(r"(?i)\bTO\b", sql) and not self.autocommit:
                 self._roll_back()
@@ -101,7 +106,8 @@ class Session:
                 # Steps that have committed alone must not run again. Any others are lost with their stream.
                 if not commits:
                     results.clear()
-                self._run(_make_batch(steps[len(results):]), sql, keyword=keyword, commits=commits, results=results)
+                self._run(_make_batch(steps[len(results):]), sql, keyword=keyword, commits=commits, results=results,
+                          is_query=is_query)
                 return results
             # Without an open transaction, the caller has seen nothing that a retry could contradict.
             return attempt() if self._begun_by else self._retry(attempt)
@@ -137,8 +143,8 @@ class Session:
 
     # MARK: The stream
 
-    def _run(self, request, sql, *, keyword, commits, results=None):
-        """Sends a request once. `commits` is whether it can commit.
+    def _run(self, request, sql, *, keyword, commits, results=None, is_query=False):
+        """Sends a request once. `commits` is whether it can commit, and `is_query` whether its last step is a query.
 
         The list `results` gets those of a batch's successful steps, also if a later step fails.
         """
@@ -146,10 +152,12 @@ class Session:
         if "foreign_keys" in sql.lower():
             requests.append({"type": "execute", "stmt": {"sql": "PRAGMA foreign_keys"}})
         self._open_stream()
-        body = self._encode(requests)
+        body = self._encode(batch=request["batch"]) if is_query else self._encode(requests=requests)
         was_in_transaction = self._begun_by is not None
         try:
-            (result, error), (state, state_error), *pragma = self._exchange(body, len(requests), self._request_timeout)
+            (result, error), (state, state_error), *pragma = (
+                self._exchange_cursor(body, len(request["batch"]["steps"])) if is_query
+                else self._exchange(body, len(requests), self._request_timeout))
         except BaseException as failure:
             # After an interrupt too, nobody knows how far the request has come.
             is_ours = isinstance(failure, Error)
@@ -191,7 +199,7 @@ class Session:
         pragma = {"type": "execute", "stmt": {"sql": self._pragma}}
         try:
             # Any member answers this by itself, so a short timeout finds one that is frozen.
-            (_, error), = self._exchange(self._encode([pragma]), 1, self._transport.connect_timeout)
+            (_, error), = self._exchange(self._encode(requests=[pragma]), 1, self._transport.connect_timeout)
             if error:
                 raise error
         except BaseException as failure:
@@ -202,7 +210,7 @@ class Session:
 
     def _close_stream(self):
         """Rolls back the stream's transaction. If that fails, the leader's timeouts do it."""
-        body = self._encode([{"type": "close"}]) if self._begun_by else None
+        body = self._encode(requests=[{"type": "close"}]) if self._begun_by else None
         self._baton = None
         self._begun_by = None
         if body:
@@ -216,33 +224,53 @@ class Session:
 
     # MARK: The protocol
 
-    def _encode(self, requests):
-        return json.dumps({"baton": self._baton or self._counters, "requests": requests}, ensure_ascii=False).encode()
+    def _encode(self, **members):
+        return json.dumps({"baton": self._baton or self._counters, **members}, ensure_ascii=False).encode()
+
+    def _continue_with(self, baton):
+        self._counters = "state.unset.false.false." + baton.split(".", 4)[-1]
+        self._baton = baton
 
     def _exchange(self, body, count, timeout):
         """Sends `count` requests, and returns a result and an error for each. Only a batch can have both."""
         response = self._transport.post(body, timeout)
         try:
             outcomes = [_parse_outcome(result) for result in response["results"]]
-            self._baton = response["baton"]
-            if len(outcomes) == count and self._baton:
-                self._counters = "state.unset.false.false." + self._baton.split(".", 4)[-1]
+            self._continue_with(response["baton"])
+            if len(outcomes) == count:
                 return outcomes
         except (AttributeError, LookupError, TypeError):
             pass
         raise make_error("OUTCOME_UNKNOWN", "the response is not Hrana")
 
+    def _exchange_cursor(self, body, count):
+        """Sends a batch of `count` steps to a cursor, and returns what `_exchange` does for it and `get_autocommit`.
+
+        The only result is that of the last step, whose rows are an iterator.
+        """
+        entries, last = self._transport.post_cursor(body, self._request_timeout)
+        try:
+            self._continue_with(next(entries)["baton"])
+            # A cursor has no `get_autocommit`, but the baton says whether a transaction is open.
+            state = {"is_autocommit": self._baton.split(".")[3] == "false"}, None
+            if last["type"] == "step_end":
+                begin = next(entry for entry in entries if entry["type"] == "step_begin" and entry["step"] == count - 1)
+                rows = (entry["row"] for entry in entries if entry["type"] == "row")
+                return ([{**begin, **last, "rows": rows}], None), state
+            return ([], make_error(last["error"]["code"], last["error"]["message"])), state
+        except (AttributeError, LookupError, StopIteration, TypeError, ValueError):
+            raise make_error("OUTCOME_UNKNOWN", "the response is not Hrana") from None
+
     def _decode(self, result):
         if result is None:
             return StmtResult(columns=[], rows=[], affected_rows=0, last_insert_rowid=None)
-        try:
-            rows = [tuple(map(decode_value, row)) for row in result["rows"]]
-        except ProtocolError as error:
-            raise make_error("OUTCOME_UNKNOWN", f"the statement has run, but its rows are lost: {error}") from None
         columns = [_parse_column(column, self._detect_types) for column in result["cols"]]
         converters = [converter for _, converter in columns]
+        rows = _decode_rows(result["rows"])
         if any(converters):
-            rows = [tuple(map(_convert, row, converters)) for row in rows]
+            rows = (tuple(map(_convert, row, converters)) for row in rows)
+        if isinstance(result["rows"], list):
+            rows = list(rows)
         row_id = result.get("last_insert_rowid")
         return StmtResult(columns=[name for name, _ in columns], rows=rows,
                           affected_rows=result["affected_row_count"], last_insert_rowid=row_id and int(row_id))
@@ -258,6 +286,14 @@ def _parse_outcome(result):
     for error in filter(None, response["result"]["step_errors"]):
         return results, make_error(error["code"], error["message"])
     return results, None
+
+
+def _decode_rows(rows):
+    try:
+        for row in rows:
+            yield tuple(map(decode_value, row))
+    except (ProtocolError, KeyError, OSError, ValueError) as error:
+        raise make_error("OUTCOME_UNKNOWN", f"the statement has run, but its rows are lost: {error}") from None
 
 
 def _refine(error, commits):

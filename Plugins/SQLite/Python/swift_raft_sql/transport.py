@@ -1,4 +1,5 @@
 """HTTP requests to the members of a cluster."""
+import contextlib
 import http.client
 import json
 import selectors
@@ -7,6 +8,7 @@ import urllib.parse
 
 from turso_serverless import ProgrammingError
 
+from . import entries
 from .errors import make_error
 
 
@@ -35,22 +37,27 @@ class Transport:
 
         Raises `OutcomeUnknown` if the request may have run. After any other error it has not.
         """
+        return self._post("/v3/pipeline", body, timeout, lambda response: json.loads(response.read()))
+
+    def post_cursor(self, body, timeout):
+        """Sends the bytes of a cursor request as `post` does, and returns what `entries.receive` does."""
+        return self._post("/v3/cursor", body, timeout, lambda response: entries.receive(response.read))
+
+    def _post(self, path, body, timeout, receive):
         self._connect()
+        code = None
         try:
             self._http.sock.settimeout(timeout)
-            self._http.request("POST", "/v3/pipeline", body, self._headers)
+            self._http.request("POST", path, body, self._headers)
             response = self._http.getresponse()
-            content = response.read()
+            with contextlib.suppress(ValueError, LookupError, TypeError):
+                if response.status == 200:
+                    return receive(response)
+                document = json.loads(response.read())
+                code, message = document["code"], document["message"]
         except (OSError, http.client.HTTPException) as error:
             self.close()
             raise make_error("OUTCOME_UNKNOWN", f"no response from {self._name}: {error!r}") from error
-        try:
-            document = json.loads(content)
-            if response.status == 200:
-                return document
-            code, message = document["code"], document["message"]
-        except (ValueError, KeyError, TypeError):
-            code = message = None
         if not isinstance(code, str):
             # A proxy has answered, perhaps after it had passed the request on.
             code = "HTTP_ERROR" if 300 <= response.status < 500 else "OUTCOME_UNKNOWN"

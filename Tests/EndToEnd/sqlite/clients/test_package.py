@@ -1,5 +1,5 @@
 """Tests of the package swift_raft_sql against real nodes, whose URLs are in GATEWAYS. check-clients.py runs them."""
-import contextlib, copy, datetime, itertools, os, socket, sqlite3, threading
+import contextlib, copy, datetime, io, itertools, os, socket, sqlite3, threading, tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 
 import django.conf, django.db, pytest, sqlalchemy as sa
@@ -113,6 +113,69 @@ def test_wrong_options_are_rejected_without_showing_the_token(url, options):
     with pytest.raises(driver.ProgrammingError) as raised:
         driver.connect(url, **options)
     assert "secret" not in str(raised.value)
+
+
+# MARK: Large results
+
+def series(count, values="i, hex(zeroblob(5000))"):
+    return f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {count}) SELECT {values} FROM n"
+
+
+def test_a_result_beyond_the_limit_of_a_response_takes_bounded_memory(monkeypatch):
+    monkeypatch.setattr("swift_raft_sql.entries._MEMORY_BYTES", 1 << 20)
+    connection = driver.connect(URLS[0])
+    tracemalloc.start()
+    try:
+        assert [row[0] for row in connection.execute(series(4000))] == list(range(1, 4001))
+        assert tracemalloc.get_traced_memory()[1] < 8 << 20
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("mode", [None, "deferred", "immediate"])
+def test_a_connection_works_while_a_cursor_is_half_read(stored, mode):
+    connection = driver.connect(URLS[0], transaction_mode=mode)
+    cursor = connection.execute(series(300))
+    assert connection.in_transaction == bool(mode)
+    rows = cursor.fetchmany(150)
+    connection.execute(INSERT, [1])
+    assert len(connection.execute(series(200)).fetchall()) == 200
+    connection.commit()
+    rows.append(cursor.fetchone())
+    connection.close()
+    assert [row[0] for row in rows + cursor.fetchall()] == list(range(1, 301))
+    assert stored() == [1]
+
+
+def test_an_error_after_many_rows_is_raised_and_the_transaction_continues(stored):
+    with driver.connect(URLS[0]) as connection:
+        connection.execute(INSERT, [1])
+        with pytest.raises(driver.OperationalError, match="integer overflow"):
+            connection.execute(series(300, "abs(-9223372036854775807 - i / 250), hex(zeroblob(5000))"))
+    assert stored() == [1]
+
+
+@pytest.mark.parametrize("count", [3, 300])
+@pytest.mark.parametrize("lost_lines", [1, 1.5, 2])
+def test_a_truncated_result_is_retried(monkeypatch, count, lost_lines):
+    receive = driver.entries.receive
+
+    def truncate(read):
+        monkeypatch.undo()
+        lines = read(1 << 30).splitlines(keepends=True)
+        return receive(io.BytesIO(b"".join(lines[:-2]) + lines[-2][:int(len(lines[-2]) * (2 - lost_lines))]).read)
+    connection = driver.connect(URLS[0])
+    monkeypatch.setattr(driver.entries, "receive", truncate)
+    assert len(connection.execute(series(count)).fetchall()) == count
+
+
+def test_a_result_without_a_temporary_file_names_the_cause(monkeypatch):
+    monkeypatch.setattr("swift_raft_sql.entries._MEMORY_BYTES", 1)
+    monkeypatch.setattr("tempfile.tempdir", "/missing")
+    connection = driver.connect(URLS[0])
+    with pytest.raises(driver.OperationalError, match="TMPDIR"):
+        connection.execute(series(300))
+    assert connection.execute("SELECT 1").fetchall() == [(1,)]
 
 
 # MARK: executemany
