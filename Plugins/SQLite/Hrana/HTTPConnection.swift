@@ -253,7 +253,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         if case .idle = phase, incoming == nil { abort(context) }
     }
 
-    /// Whether a request that runs, streams, waits or is still arriving has lost the role that its token gave it (rule N3).
+    /// Whether a request that runs, streams, waits or is arriving has lost the role that its token gave it (rule N3).
     private var hasRevokedRequest: Bool {
         var unfinished = queue
         if let incoming { unfinished.append(incoming) }

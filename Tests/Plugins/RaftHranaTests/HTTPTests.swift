@@ -434,11 +434,12 @@ struct HTTPTests {
     func largeCursor(version: String) async throws {
         try await serve { cluster, socket in
             let request = post("{\(batch([step(numbers(17))]))}", to: "/v3/cursor HTTP/\(version)")
-            let text = try await Client(of: socket, sending: request + get("/v3", Self.last)).received.get()
+            let next = version == "1.1" ? get("/v3", Self.last) : ""
+            let text = try await Client(of: socket, sending: request + next).received.get()
             // JSON has no carriage returns, so they separate the lines of HTTP.
             let lines = text.components(separatedBy: "\r\n")
             let start = try #require(lines.firstIndex(of: "")) + 1
-            var entries = lines[start]
+            var entries = lines[start...].joined()
             if version == "1.1" {
                 let end = try #require(lines.firstIndex(of: "0"))
                 let chunks = stride(from: start, to: end, by: 2).map { (size: lines[$0], text: lines[$0 + 1]) }

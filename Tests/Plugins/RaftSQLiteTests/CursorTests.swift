@@ -1,6 +1,7 @@
 #if SQLite
 import RaftCore
 import RaftTesting
+import Synchronization
 import TestHelpers
 import Testing
 

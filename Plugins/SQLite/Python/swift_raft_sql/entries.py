@@ -27,7 +27,7 @@ def receive(read: Callable[[int], bytes]) -> tuple[Iterator[Entry], Entry]:
     if len(first) < _PART_BYTES:
         small = _parse(first.splitlines())
         return iter(small), small[-1]
-    file = tempfile.SpooledTemporaryFile(_MEMORY_BYTES)
+    file = tempfile.SpooledTemporaryFile(_MEMORY_BYTES)  # noqa: SIM115 (the iterator owns it)
     entries = _read_entries(file)
     weakref.finalize(entries, file.close)
     for part in itertools.chain([first], iter(lambda: read(_PART_BYTES), b"")):
