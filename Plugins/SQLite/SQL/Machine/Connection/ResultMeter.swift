@@ -9,16 +9,25 @@ struct ResultMeter {
     /// Whether passing the limit only makes the command heavy.
     private let isBudget: Bool
     private let isQuery: Bool
-    private var total = 0
+    private let hasCursor: Bool
+    /// The bytes that count so far.
+    private(set) var total = 0
 
     /// - Parameter isInTransaction: Whether the call belongs to an interactive transaction, whose rows no session keeps.
-    init(_ limits: SQLConnection.Limits, rules: StatementRules, isInTransaction: Bool = false, hasBudget: Bool = false)
-    {
+    init(
+        _ limits: SQLConnection.Limits, rules: StatementRules, isInTransaction: Bool = false, hasBudget: Bool = false,
+        hasCursor: Bool = false
+    ) {
+        self.hasCursor = hasCursor
         isQuery = rules.isQuery
         isKept = !isQuery && !isInTransaction
         let mayBeHeavy = isKept && rules.version.hasHeavyResults
         isBudget = mayBeHeavy && hasBudget
-        limit = mayBeHeavy && !hasBudget ? limits.heavyCommandBytes : isKept ? limits.commandBytes : limits.queryBytes
+        if isKept {
+            limit = mayBeHeavy && !hasBudget ? limits.heavyCommandBytes : limits.commandBytes
+        } else {
+            limit = isQuery ? limits.queryBytes : limits.transactionBytes
+        }
     }
 
     /// Counts the names and declared types of a statement's columns.
@@ -32,8 +41,12 @@ struct ResultMeter {
         total += isKept ? bytes : memory
         guard total > limit else { return }
         guard !isBudget else { throw CommandBudget.exceeded }
-        let advice = isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
+        guard !isQuery else { throw SQLError(resultsExceed: limit, hasCursor: hasCursor) }
+        let advice = "read with a query; put many writes in BEGIN and COMMIT"
         throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
     }
+
+    /// Stops counting the memory of a row that has gone to a cursor.
+    mutating func release(memory: Int) { total -= memory }
 }
 #endif

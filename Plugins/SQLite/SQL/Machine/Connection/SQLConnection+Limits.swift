@@ -12,7 +12,9 @@ extension SQLConnection {
         var heavyCommandBytes = 16 << 20
         /// The size of the rows that a command inserts or updates.
         var writtenBytes = 1 << 30
-        /// The memory of the results of a query, or of one statement in an interactive transaction.
+        /// The memory of the results of one write in an interactive transaction.
+        var transactionBytes = 16 << 20
+        /// The memory of the results of a query, or of one row that goes to a cursor.
         var queryBytes = 16 << 20
         var queryTime = Duration.seconds(30)
         /// The slow queries of all connections to the database; nil if they are not limited.

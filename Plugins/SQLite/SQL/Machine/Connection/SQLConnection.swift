@@ -99,6 +99,12 @@ final class SQLConnection: DatabaseConnection, SchemaChecker, @unchecked Sendabl
         set { runner.virtualTableChanges = newValue }
     }
 
+    /// The destination of the rows while a query fills a cursor.
+    var pager: RowPager? {
+        get { runner.pager }
+        set { runner.pager = newValue }
+    }
+
     /// The steps that the last call has counted; for a transaction, with those of its earlier writes.
     var countedSteps: Int { runner.work.usage.steps }
 
@@ -340,7 +346,8 @@ final class SQLConnection: DatabaseConnection, SchemaChecker, @unchecked Sendabl
         runner.beginCall(
             work: CommandMeter(limits, budget: budget, after: totals?.usage ?? .init(), isDraft: isDraft),
             output: ResultMeter(
-                limits, rules: authorizer.rules, isInTransaction: totals != nil, hasBudget: budget != nil),
+                limits, rules: authorizer.rules, isInTransaction: totals != nil, hasBudget: budget != nil,
+                hasCursor: pager != nil),
             cancellation: cancellation)
         guard let totals else { return false }
         runner.frame = totals.frame

@@ -31,6 +31,8 @@ final class StatementRunner {
     var growth: PeakGrowth?
     /// The number of statements that have begun to run and may change a virtual table. A draft resets it.
     var virtualTableChanges = 0
+    /// The destination of the rows while a query fills a cursor.
+    var pager: RowPager?
     private(set) var work: CommandMeter
     private var output: ResultMeter
     private var call = Call()
@@ -200,9 +202,10 @@ final class StatementRunner {
                 throw SQLError(.notAllowed, StatementRules.randomNames)
             }
             while hasRow {
-                result.rows.append(try row(of: prepared, columns: result.columns.count))
+                try addRow(of: prepared, to: &result)
                 hasRow = try step(prepared)
             }
+            try pager?.finishPage(of: &result)
             try refuse(isQuery ? watch.check() : work.finishStatement(steps: prepared.steps, buildsIndex: buildsIndex))
             return result
         }
@@ -217,7 +220,9 @@ final class StatementRunner {
         return code == SQLITE_ROW
     }
 
-    private func row(of prepared: PreparedStatement, columns: Int) throws -> [SQLValue] {
+    private func addRow(of prepared: PreparedStatement, to result: inout SQLResult) throws {
+        let columns = result.columns.count
+        let earlierTotal = output.total
         try output.count(bytes: 0, memory: ResultMemory.row)
         let refusesInvalidText = version.refusesInvalidText
         var row: [SQLValue] = []
@@ -229,7 +234,10 @@ final class StatementRunner {
             try output.count(bytes: 8 + bytes, memory: ResultMemory.bytes(of: value))
             row.append(value)
         }
-        return row
+        guard let pager else { return result.rows.append(row) }
+        let memory = output.total - earlierTotal
+        try pager.add(row, bytes: memory, to: &result)
+        output.release(memory: memory)
     }
 
     /// Throws the first reason to refuse the statement, unless `reason` is nil.
