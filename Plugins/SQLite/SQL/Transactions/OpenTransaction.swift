@@ -100,7 +100,7 @@ actor OpenTransaction {
                 if let whole {
                     snapshot.record(statement, with: inputs, digest: ResultDigest(of: whole))
                 } else {
-                    snapshot.forgetReads()
+                    snapshot.recordUnverifiableRead()
                 }
                 return result
             } catch let error as SQLError where error.code == .invalid {

@@ -99,8 +99,8 @@ final class TransactionSnapshot: Sendable {
         }
     }
 
-    /// Gives up the recorded reads, because one is too large to validate. Any later command is a conflict then.
-    func forgetReads() { history.withLock { $0?.reads = nil } }
+    /// Records a read that cannot be repeated. Any later command is a conflict then.
+    func recordUnverifiableRead() { history.withLock { $0?.reads = nil } }
 
     /// Throws a conflict unless the recorded reads give the same results in another state.
     /// - Parameters:
