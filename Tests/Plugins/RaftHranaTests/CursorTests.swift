@@ -52,7 +52,7 @@ struct HranaCursorTests {
 
     @Test(
         "Steps beyond the limit of a response arrive in order and in bounded parts, also through the relay",
-        arguments: [false, true], ["SELECT 1 WHERE 0", "BEGIN", "BEGIN IMMEDIATE"])
+        .slow, arguments: [false, true], ["SELECT 1 WHERE 0", "BEGIN", "BEGIN IMMEDIATE"])
     func steps(isLeader: Bool, first: String) async throws {
         var limits = Limits()
         limits.responseBytes = 1200 << 10

@@ -430,7 +430,8 @@ struct HTTPTests {
         #expect(error?.description.contains("secret") == false)
     }
 
-    @Test("A large cursor comes in chunks, or for HTTP/1.0 until the connection closes", arguments: ["1.1", "1.0"])
+    @Test(
+        "A large cursor comes in chunks, or for HTTP/1.0 until the connection closes", .slow, arguments: ["1.1", "1.0"])
     func largeCursor(version: String) async throws {
         try await serve { cluster, socket in
             let request = post("{\(batch([step(numbers(17))]))}", to: "/v3/cursor HTTP/\(version)")
