@@ -27,6 +27,13 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         ///
         /// A command that needs more halts the state machine, until the node starts with a higher limit.
         public var maximumMemory: Int?
+        /// The memory that the results of a query may take, in bytes. With an ``SQLCursor``, it limits each row.
+        public var maximumResultBytes: Int {
+            get { limits.queryBytes }
+            set { limits.queryBytes = newValue }
+        }
+        /// The number of cursors that may have pages on this member. Each has a temporary file.
+        public var maximumCursors = 64
 
         /// The number of transactions that may read from a snapshot before their first write, on this member.
         ///
@@ -44,6 +51,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         // For tests.
         var limits = SQLConnection.Limits()
         var slowQueries = SlowQueries.Limit()
+        var cursorTimeout = Duration.seconds(60)
 
         public init() {}
     }
@@ -74,6 +82,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     let options: Options
     let draft: Draft
     let transactions = OpenTransactions()
+    let cursors: OpenCursors
     /// The number of successful commands, with those of the open batch; nil until it is read from the database.
     private var commandCount: Int64?
     private var hasUncommittedCommands = false
@@ -104,6 +113,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         self.database = database
         self.options = options
         draft = Draft(limits: options.limits, file: database.readers.openFile)
+        cursors = OpenCursors(beside: database.path, quota: database.queryQuota, options: options)
         database.onLogLimit = transactions.abortSnapshots
     }
 
@@ -174,16 +184,18 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     /// Returns a heavy command with 16 times the budget of rows and bytes.
     ///
-    /// - Returns: Nil if it changes the schema, or has more inserts than that budget has entries. Every member would
-    ///   log and run it in vain.
+    /// - Returns: Nil if it rewrites tables or indexes, or has more inserts and definitions than that budget admits. Every
+    ///   member would log and run it in vain.
     public static func enlargingBudget(of command: SQLBatch) -> SQLBatch? {
-        let schemaVerbs = ["create", "alter", "drop", "analyze", "reindex"]
         var entries = CommandBudget().enlarged.entries
         func mayFit(_ verb: String) -> Bool {
-            if verb == "insert" || verb == "replace" {
-                entries -= 1
+            switch verb {
+            case "insert", "replace": entries -= 1
+            case "create", "drop": entries -= CommandBudget.entriesOfDefinition
+            case "alter", "analyze", "reindex": return false
+            default: break
             }
-            return entries >= 0 && !schemaVerbs.contains(verb)
+            return entries >= 0
         }
         for statement in command.statements {
             guard StatementOutline.allVerbs(in: statement.sql, satisfy: mayFit) else { return nil }
@@ -255,8 +267,8 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     /// It needs the role `operate` if a statement may be `PRAGMA limit_factor`, which can delay all writes for minutes.
     public static func traits(of command: SQLBatch) -> CommandTraits {
         // Unlike a parser, a search for the two words cannot be misled by quotes or comments.
-        let raisesLimits = command.statements.contains {
-            sqlite3_strlike("%pragma%limit!_factor%", $0.sql, UInt32(UInt8(ascii: "!"))) == 0
+        let raisesLimits = command.statements.contains { statement in
+            statement.sql.withCString { sqlite3_strlike("%pragma%limit!_factor%", $0, UInt32(UInt8(ascii: "!"))) == 0 }
         }
         let onlyDeletes = command.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
         var traits = CommandTraits(role: raisesLimits ? .operate : .write, freesSpace: onlyDeletes)
@@ -273,6 +285,11 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         return traits
     }
 
+    /// Returns the traits of an encoded batch, without decoding its values.
+    public static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits {
+        traits(of: try SQLFormat.read(command) { try $0.readCommand(skippingValues: true) })
+    }
+
     // MARK: Queries
 
     public func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value {
@@ -283,7 +300,9 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     ///
     /// - Throws: `CommandRefused` with an ``SQLError``.
     public func answer(_ statements: [SQLStatement]) throws -> [SQLResult] {
-        do { return try withReader { try $0.query(statements) } } catch let error as SQLError {
+        do {
+            return try CursorRequest(statements)?.answer(from: self) ?? withReader { try $0.query(statements) }
+        } catch let error as SQLError {
             throw CommandRefused(error)
         }
     }
@@ -344,6 +363,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     public func useDiskReserve(_ bytes: Int) { database.useDiskReserve(bytes) }
 
     public func releaseSpace() {
+        cursors.closeAll(where: \.usesDisk)
         // A snapshot keeps the write-ahead log from being emptied.
         if database.logBytes > 2 * CommandBudget.maximumGrowth { transactions.abortSnapshots() }
         draft.ifIdle(database.releaseSpace)
@@ -354,6 +374,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     public func close() {
         transactions.abortAll(because: "this member is stopping")
+        cursors.closeAll()
         draft.close()
         database.close()
         deferredRecords = []

@@ -93,7 +93,10 @@ struct Stream {
     private mutating func execute(_ statement: Request.Statement) async throws(HranaError) -> SQLResult {
         let sql = try await sqlToRun(statement.text)
         var result = try await execute(SQLStatement(sql, statement.parameters, named: statement.named))
-        if !statement.wantsRows { result.rows = [] }
+        if !statement.wantsRows {
+            result.rows = []
+            result.pages = 0..<0
+        }
         return result
     }
 
@@ -126,7 +129,7 @@ struct Stream {
 
     /// Keeps the outcome of writes for the audit log, if they need the role `operate`. A denial has its own record.
     private mutating func audit(_ statements: [SQLStatement], as outcome: AuditedOutcome) {
-        guard role == .operate, statements.contains(where: \.needsOperator) else { return }
+        guard role == .operate, statements.needOperator else { return }
         if outcome.rawValue >= audited?.rawValue ?? 0 { audited = outcome }
     }
 

@@ -76,6 +76,8 @@ final class Draft: @unchecked Sendable {
         var totals = SQLConnection.Totals()
         /// The number of those writes that have run. It exceeds theirs after `ROLLBACK TO`.
         var count = 0
+        /// Whether a virtual table may remember a change that was undone.
+        private var hasStaleVirtualTables = false
         /// SQLite's savepoints, oldest first, each with the state before a write that follows a client's savepoint.
         private var marks: [(count: Int, totals: SQLConnection.Totals, growth: PeakGrowth?, virtualTableChanges: Int)] =
             []
@@ -84,7 +86,7 @@ final class Draft: @unchecked Sendable {
             try file.checkFiles()
             let uri = file.uri(basedOn: CommandInputs.fileSystem)
             connection = try SQLConnection(uri, isReadOnly: false, limits: limits, isDraft: true)
-            writer = BatchWriter(connection.handle, at: file.path, mayDeferForeignKeys: false)
+            writer = BatchWriter(connection.handle, at: file.path, mayDeferForeignKeys: false, checker: connection)
             try writer.setUp()
         }
 
@@ -147,11 +149,20 @@ final class Draft: @unchecked Sendable {
             writes = nil
             count = 0
             marks = []
+            hasStaleVirtualTables = hasStaleVirtualTables || connection.virtualTableChanges > 0
             connection.virtualTableChanges = 0
             writer.rollback()
             if connection.hasChangedSchema {
                 connection.clearSchemaCache()
             }
+        }
+
+        /// Makes the virtual tables forget the changes of earlier drafts. That reloads the whole schema, so only a
+        /// transaction after one that has changed a virtual table pays for it.
+        func refreshVirtualTables() throws {
+            guard hasStaleVirtualTables else { return }
+            try SchemaFacts.reconnectVirtualTables(on: connection.raw)
+            hasStaleVirtualTables = false
         }
 
         private func releaseMark() throws {
@@ -295,6 +306,7 @@ final class Draft: @unchecked Sendable {
             try open.updateSavepoints(for: writes)
             try raw.run("SAVEPOINT raft_statement")
             let virtualTableChanges = open.connection.virtualTableChanges
+            let changes = sqlite3_total_changes64(raw.handle)
             do {
                 let result = try open.connection.write(
                     statement, with: inputs, key: writes.transaction.key, &open.totals)
@@ -303,6 +315,11 @@ final class Draft: @unchecked Sendable {
                 return (result, open.totals.limitFactor)
             } catch let error as SQLError {
                 let wasRolledBack = !raw.isInTransaction
+                // A virtual table stores what it remembers with statements of its own, which SQLite counts. So a
+                // duplicate key before the trigger of a search table need not repeat the whole transaction.
+                if !wasRolledBack, sqlite3_total_changes64(raw.handle) == changes, !open.connection.hasChangedSchema {
+                    open.connection.virtualTableChanges = virtualTableChanges
+                }
                 if try wasRolledBack || open.meter.isExceeded
                     || !open.undo(to: "raft_statement", after: virtualTableChanges)
                 {
@@ -362,7 +379,7 @@ final class Draft: @unchecked Sendable {
                 throw SQLError.conflict
             }
             try WriteMeter.$current.withValue(open.meter) {
-                try SchemaFacts.reconnectVirtualTables(on: open.connection.raw)
+                try open.refreshVirtualTables()
                 // `apply` has a savepoint too, for which SQLite keeps the old pages in a temporary file.
                 try open.connection.raw.run("SAVEPOINT raft_command")
                 open.totals = try open.connection.beginTransaction(foreignKeys: transaction.foreignKeys)
@@ -447,8 +464,7 @@ final class Draft: @unchecked Sendable {
     /// The write-ahead log first shares the disk with temporary files, and then with the growth of the database.
     private func neededBytes(_ open: Open, atMost availableBytes: Int) throws -> Int {
         try open.connection.raw.flushCache()
-        try open.connection.growth?.measure(on: open.connection.raw)
-        let growth = open.connection.growth?.bytes ?? 0
+        let growth = try open.connection.growth?.bytes(on: open.connection.raw) ?? 0
         let bytes = max(open.meter.peak, open.meter.logBytes(of: open.connection.raw) + growth)
         guard bytes <= availableBytes else { throw SQLError(needing: bytes, available: availableBytes) }
         return bytes
@@ -459,15 +475,16 @@ final class Draft: @unchecked Sendable {
 ///
 /// The file keeps that size, also if a later statement frees pages, as when a table is rebuilt.
 struct PeakGrowth {
-    private(set) var bytes = 0
     private let pageSize: Int64
     private let pagesBefore: Int64
     private let usedBefore: Int64
+    private var fewestFreePages: Int64
 
     init(on connection: RawConnection) throws {
         pageSize = try connection.run("PRAGMA page_size")
         pagesBefore = try connection.run("PRAGMA page_count")
-        usedBefore = try pagesBefore - connection.run("PRAGMA freelist_count")
+        fewestFreePages = try connection.run("PRAGMA freelist_count")
+        usedBefore = pagesBefore - fewestFreePages
     }
 
     /// The size of the used pages before the transaction.
@@ -475,10 +492,17 @@ struct PeakGrowth {
 
     /// Call it after each statement: another member may have fewer free pages than this one.
     mutating func measure(on connection: RawConnection) throws {
+        guard fewestFreePages > 0 else { return }
+        fewestFreePages = min(fewestFreePages, try connection.run("PRAGMA freelist_count"))
+    }
+
+    /// Returns the peak so far. The file never shrinks, so its size is read only here: SQLite compiles that pragma anew
+    /// for each use.
+    func bytes(on connection: RawConnection) throws -> Int {
         let pages = try connection.run("PRAGMA page_count")
         // The file grows only while all its pages are used.
-        let used = try pages > pagesBefore ? pages : pages - connection.run("PRAGMA freelist_count")
-        bytes = max(bytes, Int((used - usedBefore) * pageSize))
+        let used = pages > pagesBefore ? pages : pages - fewestFreePages
+        return Int((used - usedBefore) * pageSize)
     }
 }
 

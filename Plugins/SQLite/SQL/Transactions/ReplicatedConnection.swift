@@ -66,6 +66,7 @@ public actor ReplicatedConnection {
     /// Whether `SAVEPOINT` has begun the open transaction, so that releasing the savepoint commits it.
     private var beganWithSavepoint = false
     private var isExecuting = false
+    private var cursor: SQLCursor?
 
     /// Whether no transaction is open. One that was aborted counts as open until `ROLLBACK` or `COMMIT`.
     public var isAutocommit: Bool { open == nil && !state.hasLostTransaction }
@@ -88,6 +89,9 @@ public actor ReplicatedConnection {
     }
 
     deinit { open?.abort(Draft.cancelled) }
+
+    /// Makes further queries put their rows into a cursor, so that their size has no limit in memory; nil stops that.
+    public func setCursor(_ cursor: SQLCursor?) { self.cursor = cursor }
 
     /// Runs one statement of any kind, including `BEGIN`, `COMMIT`, `ROLLBACK` and savepoints.
     ///
@@ -121,21 +125,21 @@ public actor ReplicatedConnection {
     {
         try await exclusively {
             let body = Array(statements.dropFirst().dropLast())
-            let rowVerbs = ["select", "values", "insert", "update", "delete", "replace"]
+            // Few statements are queries, so this is the only pass that must find the verb of each.
+            let queries = body.filter { !StatementOutline.changesRows($0.sql) }
             guard isAutocommit, Self.isWritingTransaction(statements),
-                body.allSatisfy({ rowVerbs.contains(StatementOutline.verb(of: $0.sql) ?? "") }),
+                queries.allSatisfy({ ["select", "values"].contains(StatementOutline.verb(of: $0.sql)) }),
                 role >= SQLiteMachine.traits(of: SQLBatch(body, time: 0)).role
             else { return nil }
             // In a command, every member would repeat a slow query, and halt at one that runs out of memory.
-            let queries = body.filter { !StatementOutline.changesRows($0.sql) }
             if !queries.isEmpty {
                 do { try await node.read(.stale) { try $0.connection.runTrial(queries) } } catch { return nil }
             }
             let before = state
             guard let results = try await proposeOrRestoreState(body) else { return nil }
-            for (statement, result) in zip(body, results) where StatementOutline.changesRows(statement.sql) {
-                state.lastRowID = result.lastRowID
-                state.changes = Int64(result.changes)
+            if let last = body.lastIndex(where: { StatementOutline.changesRows($0.sql) }), last < results.count {
+                state.lastRowID = results[last].lastRowID
+                state.changes = Int64(results[last].changes)
             }
             return [SQLResult(lastRowID: before.lastRowID)] + results + [SQLResult(lastRowID: state.lastRowID)]
         }
@@ -215,9 +219,7 @@ public actor ReplicatedConnection {
             state.hasLostTransaction = false
             state.defersForeignKeys = false
         }
-        guard let transaction = takeTransaction() else { return }
-        transaction.abort(SQLError(aborted: "its connection was closed"))
-        await transaction.end()
+        await takeTransaction()?.end(because: SQLError(aborted: "its connection was closed"))
     }
 
     /// Splits a script into its statements, and returns the first `limit` of them. Empty ones are left out.
@@ -227,7 +229,7 @@ public actor ReplicatedConnection {
 
     /// Returns the effect of one statement, as far as its first words show it. It is not compiled.
     public static func effect(of sql: String) -> Effect {
-        switch StatementOutline.words(of: sql, atMost: 1).first {
+        switch StatementOutline.firstWord(of: sql) {
         case "begin", "savepoint": .begin
         case "commit", "end": .commit
         case "release": .release
@@ -327,10 +329,12 @@ public actor ReplicatedConnection {
     }
 
     private func query(_ statement: SQLStatement) async throws -> SQLResult {
-        if let open { return try await open.query(statement, after: state) }
+        if let open { return try await open.query(statement, after: state, into: cursor) }
         let inputs = SQLTransaction.Inputs(state)
-        let (result, resetsDeferral) = try await node.read(reads) { reader in
-            let result = try reader.query(statement, with: inputs)
+        let (result, resetsDeferral) = try await node.read(reads) { [cursor] reader in
+            let result = try reader.machine.cursors.fill(cursor, on: reader.connection) {
+                try reader.query(statement, with: inputs)
+            }
             // In SQLite, the query would have been a transaction of its own, whose end turns the pragma off.
             return (result, inputs.defersForeignKeys && reader.connection.beginsTransaction(statement.sql))
         }
