@@ -57,6 +57,8 @@ public struct Membership: Hashable, Sendable {
     }
     /// The version of the state machine that the cluster uses. It never decreases (rule C10).
     public var machineVersion: Int { versions.machine }
+    /// The feature level that the cluster uses, and that every member supports. It never decreases (rule L13).
+    public var featureLevel: Int { versions.features }
 
     /// The maximum number of ids in a configuration, including those of former members.
     package static let maximumMembers = 1024

@@ -1,5 +1,4 @@
 #if Etcd
-import Crypto
 import FoundationEssentials
 import NIOCore
 import RaftCore
@@ -138,39 +137,16 @@ extension EtcdServer {
         }
     }
 
-    /// Serves HashKV: a hash of the items at a revision, and of the events from the compacted revision up to it.
+    /// Serves HashKV.
     func hash(_ request: PBAtRevision, for call: Call) {
-        batches.read(linearizable: false, for: call) { [self] _ in
+        inspect(for: call) { [self] status, _ in
+            let featureLevel = status.membership.featureLevel
             hashWorker.finish(call) { [header = node.header] machine, _ in
                 let revision = request.revision > 0 ? request.revision : machine.revision
-                var digest = SHA256()
-                func add(_ fields: (inout ReplyWriter) -> Void) {
-                    ReplyWriter.encode(fields).withUnsafeReadableBytes { digest.update(bufferPointer: $0) }
-                }
-                var range: RangeRequest? = RangeRequest(.all, revision: revision)
-                while let request = range {
-                    let page = try machine.range(request)
-                    add { writer in
-                        for item in page.items.reversed() { writer.write(fieldsOf: item) }
-                    }
-                    range = request.next(after: page)
-                }
-                var next = machine.compactedRevision + 1
-                while next <= revision {
-                    try QueryCancellation.check()
-                    let page = try machine.events(
-                        in: .all, from: next, withPrevious: false, cutAt: KeyValueLimits.pageBytes)
-                    add { writer in
-                        for event in page.events.reversed() where event.revision <= revision {
-                            writer.write(fieldsOf: event)
-                        }
-                    }
-                    next = page.next
-                }
                 var reply = PBHashReply()
                 reply.header = header.at(machine.revision)
                 reply.hashRevision = revision
-                reply.hash = Array(digest.finalize()).prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
+                reply.hash = try machine.hashKV(at: revision, featureLevel: featureLevel)
                 reply.compactRevision = machine.compactedRevision > 0 ? machine.compactedRevision : -1
                 return reply
             }

@@ -1,6 +1,7 @@
 #if Etcd
 import Foundation
 import NIOCore
+import RaftCore
 import RaftKeyValue
 import RaftTesting
 import SwiftProtobuf
@@ -54,7 +55,7 @@ struct EtcdLongReadTests {
     }
 
     @Test(
-        "HashKV has the same values in every release, also over several pages",
+        "At feature level 1, HashKV has the values of release 0.1.0, also over several pages (L13)",
         arguments: [(1, 3_820_012_610), (3, 846_634_617), (0, 734_303_140)] as [(Int64, UInt32)])
     func hash(revision: Int64, expected: UInt32) throws {
         try EmbeddedGateway.run { gateway, client in
@@ -69,6 +70,15 @@ struct EtcdLongReadTests {
             gateway.work(of: \.hashWorker)
             #expect(try stream.replies(as: PBHashReply.self).map(\.hash) == [expected])
         }
+    }
+
+    @Test("From feature level 2 on, HashKV is the checksum of the store (L13)")
+    func hashOfLevel() throws {
+        var machine = KeyValueMachine()
+        _ = try machine.apply(.put(key: [1], value: [2]), at: EntryPosition(index: 1))
+        let checksum = try machine.checksum(at: 2)
+        #expect(try machine.hashKV(at: 2, featureLevel: 1) != checksum)
+        #expect(try machine.hashKV(at: 2, featureLevel: 2) == checksum)
     }
 
     @Test("A list releases the slot after each page, and keeps its view", arguments: [false, true])
