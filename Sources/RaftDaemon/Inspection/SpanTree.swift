@@ -1,3 +1,5 @@
+import RaftTracing
+
 /// All spans of one trace, as a tree.
 ///
 /// Each line shows a span: its start after the first span and its duration, in microseconds, then the node that
@@ -26,12 +28,12 @@ package struct SpanTree: Hashable, Sendable, CustomStringConvertible {
                 roots.append(span)
             }
         }
-        let width = spans.map(\.service.count).max() ?? 0
+        let serviceWidth = ColumnWidth(of: spans.map(\.service))
         var text = "trace \(trace.onOneLine), \(spans.count) spans\n"
         // Spans that are their own ancestors are not reachable from a root, so this loop always terminates.
         var waiting = roots.reversed().map { (span: $0, depth: 0) }
         while let (span, depth) = waiting.popLast() {
-            let service = span.service + String(repeating: " ", count: width - span.service.count)
+            let service = serviceWidth.pad(span.service)
             var line = "\(service)  " + String(repeating: "  ", count: min(depth, Self.deepest)) + span.name
             if !span.fields.isEmpty { line += " " + span.fields.joined(separator: " ") }
             if span.links > 0 { line += " (and \(span.links) other traces)" }

@@ -77,6 +77,27 @@ struct SpanTreeTests {
             ])
     }
 
+    @Test("One long name of a service does not widen the other lines")
+    func longService() throws {
+        var spans = try read(
+            line("1", in: nil, "a", from: "0", to: "0") + line("2", in: nil, "b", from: "0", to: "0")
+                + line("3", in: nil, "c", from: "0", to: "0")
+        ).spans
+        let long = String(repeating: "x", count: 10_000)
+        spans[0].service = long
+        spans[1].service = "raftd"
+        #expect(
+            SpanTree.all(of: spans).map(\.description) == [
+                """
+                trace t, 3 spans
+                       0.0        0.0 µs  \(long)  a
+                       0.0        0.0 µs  raftd  b
+                       0.0        0.0 µs  s      c
+
+                """
+            ])
+    }
+
     @Test("Incomplete lines are skipped and counted, and a file with no other lines is refused")
     func torn() throws {
         let whole = line("1", in: nil, "a", from: "1", to: "2")
