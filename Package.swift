@@ -175,8 +175,7 @@ let development: [Target] = [
         "raft-bench",
         core + [
             "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
-            "RaftFiles", "RaftProcesses", "RaftService", "RaftSQLite", "RaftStorageSQLite", arguments, nioCore,
-            nioPosix,
+            "RaftProcesses", "RaftService", "RaftStorageSQLite", arguments, nioCore, nioPosix,
         ], in: "Tools/raft-bench"),
 
     // The code of the README and of the guides.

@@ -77,30 +77,19 @@ struct RaftBench: AsyncParsableCommand {
     var traceLevel: TraceLevel?
     @Option(help: "The format of the results: text or json.")
     var output = OutputFormat.text
-    @Option(help: "A file to which each result is also appended as a line of JSON.")
-    var save: String?
     @Option(
         defaultAsFlag: TableKind.standard,
         help: """
             Runs several benchmarks and prints a table in Markdown: standard for nodes in this process with default \
             settings, whose runs alternate, so that it appears at the end; durable for loads and recoveries of \
-            three processes with storage on disk; large for the goals of throughput and tail latency with a \
-            large state; growth for the cost of more keys, larger values and more nodes; keyvalue for the time \
-            and memory of ranges, watches, compaction and leases; sql for the goals of replicated SQLite; or modules \
-            for the storages and transports, with TLS if --certificates is given. The last two need the trait SQLite.
+            three processes with storage on disk; or modules for the storages and transports, which needs the trait \
+            SQLite, with TLS if --certificates is given.
             """)
     var table: TableKind?
     @Option(help: "The program from scripts/build-etcd-raft.sh, with which --table standard compares its rates.")
     var peer: String?
-    @Option(
-        parsing: .upToNextOption,
-        help: """
-            The rows to measure. Default: all. Table standard: \(names(StandardTable.Row.self)). \
-            Table large: \(names(LargeTable.Row.self)). Table growth: \
-            \(names(GrowthTable.Row.self)). Table keyvalue: \(names(KeyValueTable.Row.self)); puts runs three loads \
-            of --duration, by default 60s. Table sql: one-client, queries, large, join.
-            """)
-    var rows: [String] = []
+    @Option(parsing: .upToNextOption, help: "The rows of --table standard to measure. Default: all.")
+    var rows: [StandardTable.Row] = []
     @Option(
         help: """
             Measures a recovery instead of a load. failover: the time from a crash of the leader to the next \
@@ -117,17 +106,9 @@ struct RaftBench: AsyncParsableCommand {
     @Option(
         help: """
             The number of keys, with --level processes. Each gets a value before the measurement. Default: 10000; \
-            1024 for catch-up, 100000 for --table keyvalue, 1000000 for the tables large and growth.
+            1024 for catch-up.
             """)
     var keys: Int?
-    @Option(
-        help: """
-            Goes on after --duration until each node has written this number of snapshots. The JSON then has the \
-            latency over time. Default: 0, or 10 for the tails of --table large.
-            """)
-    var snapshots: Int?
-    @Option(help: "The size in MiB of the large database of --table sql. Default: 4096.")
-    var database: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
 
@@ -168,15 +149,11 @@ struct RaftBench: AsyncParsableCommand {
         try require(table == nil || scenario == nil, "use either --table or --scenario, not both")
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
         try require((1...10_000).contains(runs ?? 1), "--runs must be between 1 and 10000")
-        try require(database == nil || table == .sql, "--database needs --table sql")
+        try require(rows.isEmpty || table == .standard, "--rows needs --table standard")
         try require(peer == nil || table == .standard, "--peer needs --table standard")
-        let printer = Printer(format: output, file: save)
-        // A wrong path must not cost the first measurement.
-        try printer.append("")
+        let printer = Printer(format: output)
         if let table { return try await run(table, printer: printer) }
-        try require(rows.isEmpty, "--rows needs --table")
         try require(runs == nil || scenario != nil, "--runs needs --table or --scenario")
-        try require(snapshots == nil || scenario == nil, "use either --snapshots or --scenario, not both")
         let runner = BenchRunner()
         let level = level ?? (scenario == nil ? .inprocess : .processes)
         try require(keys == nil || level == .processes, "--keys needs --level processes")
@@ -186,7 +163,6 @@ struct RaftBench: AsyncParsableCommand {
         let parameters = BenchParameters(
             level: level, nodes: nodes, storage: storage, transport: transport, certificates: certificates,
             clients: clients, size: size ?? 16, keys: keys ?? 10_000, readRatio: readRatio, duration: duration ?? 5,
-            snapshots: snapshots ?? 0,
             operations: operations, rate: rate, batch: batch, target: target, isCodable: codable, isQueued: queued,
             isServed: served, tracing: TraceParameters(sink: sink, level: traceLevel ?? .info))
         if let scenario {
@@ -200,44 +176,17 @@ struct RaftBench: AsyncParsableCommand {
     }
 
     private func run(_ table: TableKind, printer: Printer) async throws {
-        let isFixed = table == .durable || table == .modules
-        try require(!isFixed || (rows.isEmpty && keys == nil), "--table \(table) takes neither --rows nor --keys")
-        try require(runs == nil || table != .keyvalue, "--table \(table) takes no --runs")
-        try require(keys == nil || table != .sql, "--table sql takes no --keys: use --database")
-        try require(keys == nil || table != .standard, "--table standard takes no --keys")
-        try require(snapshots == nil || table == .large, "--table \(table) takes no --snapshots")
+        try require(keys == nil, "use either --table or --keys, not both")
         let loads = BenchTable(printer: printer)
         let runs = runs ?? 5
         switch table {
         case .standard:
             try await StandardTable(runs: runs, duration: duration ?? 1, peer: peer.map(PeerProgram.init))
-                .run(StandardTable.Row.named(rows), printer: printer)
+                .run(StandardTable.Row.allCases.filter { rows.isEmpty || rows.contains($0) }, printer: printer)
         case .durable: try await loads.runDurable(duration: duration ?? 3, runs: runs)
         case .modules:
             try await loads.runModules(duration: duration ?? 2, runs: self.runs ?? 1, certificates: certificates)
-        case .large:
-            try await LargeTable(
-                keys: keys ?? 1_000_000, runs: runs, duration: duration ?? 2, snapshots: snapshots ?? 10
-            )
-            .run(LargeTable.Row.named(rows), printer: printer)
-        case .growth:
-            try await GrowthTable(keys: keys ?? 1_000_000, runs: runs, duration: duration ?? 2)
-                .run(GrowthTable.Row.named(rows), printer: printer)
-        case .keyvalue:
-            try await KeyValueTable(keys: keys ?? 100_000, duration: duration ?? 60)
-                .run(KeyValueTable.Row.named(rows), printer: printer)
-        case .sql:
-            #if SQLite
-            try await SQLTable(mebibytes: database ?? 4096, runs: runs, duration: duration ?? 2)
-                .run(SQLTable.Row.named(rows), printer: printer)
-            #else
-            throw BenchError("--table sql needs SQLite: build with --traits default,SQLite", isUsage: true)
-            #endif
         }
-    }
-
-    private static func names(_ rows: (some TableRowName).Type) -> String {
-        rows.allCases.map(\.rawValue).joined(separator: ", ")
     }
 
     private static func seconds(_ text: String) throws -> Double {

@@ -17,6 +17,12 @@ struct OptionTests {
         #expect(timed.table == .standard && timed.duration == 3)
     }
 
+    @Test("Rows are chosen by name, and an unknown name is rejected")
+    func rows() throws {
+        #expect(try RaftBench.parse(["--rows", "read", "memory"]).rows == [.read, .memory])
+        #expect(throws: (any Error).self) { try RaftBench.parse(["--rows", "tail"]) }
+    }
+
     @Test(
         "A duration is a number of seconds, or has a unit",
         arguments: [("2", 2), ("0.5", 0.5), ("1.5m", 90), ("250ms", 0.25)])

@@ -9,9 +9,7 @@ enum TransportKind: String, CaseIterable, ExpressibleByArgument, Sendable { case
 /// The receiver of the calls in one process: a node, or a `RaftClient` that is connected to the leader.
 enum LoadTarget: String, CaseIterable, ExpressibleByArgument, Sendable { case leader, follower, client }
 /// The benchmarks of a table.
-enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable {
-    case standard, durable, large, growth, keyvalue, sql, modules
-}
+enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable { case standard, durable, modules }
 /// The format of the results.
 enum OutputFormat: String, CaseIterable, ExpressibleByArgument, Sendable { case text, json }
 
@@ -32,8 +30,6 @@ struct BenchParameters: Hashable, Sendable {
     var readRatio = 0.0
     /// The duration of the measurement in seconds, without the warm-up.
     var duration = 5.0
-    /// The number of snapshots that each node must finish before the measurement ends, even after `duration`.
-    var snapshots = 0
     /// The number of operations, or nil to run for `duration`.
     var operations: Int?
     /// The number of operations that all clients together start in a second, or nil if each starts its next one at
@@ -64,10 +60,6 @@ struct BenchParameters: Hashable, Sendable {
         try require((1...60_000).contains(clients), "--clients must be between 1 and 60000")
         try require((1...1 << 20).contains(size), "--size must be between 1 and 1048576 bytes")
         try require((1...100_000_000).contains(keys), "--keys must be between 1 and 100000000")
-        try require((0...10_000).contains(snapshots), "--snapshots must be between 0 and 10000")
-        try require(
-            snapshots == 0 || (level == .processes && storage != .memory && readRatio < 1),
-            "--snapshots needs --level processes, a storage on disk, and writes")
         #if !SQLite
         try require(storage != .sqlite, "the storage sqlite needs SQLite: build with --traits default,SQLite")
         #endif

@@ -18,15 +18,9 @@ struct BenchResult: Sendable {
         return Double(disk.writtenBytes) / Double(parameters.nodes) / writes
     }
 
-    /// The number of snapshots that every node has finished.
-    var snapshotRounds: Int {
-        (1...parameters.nodes).map { node in measurement.snapshots.count { $0.node == node } }.min() ?? 0
-    }
-
     var json: JSONResult {
         let usage = measurement.usage
         var json = JSONResult()
-        if parameters.snapshots > 0 { json.series["timeline"] = measurement.series }
         json.texts = [
             "level": parameters.level.rawValue, "storage": parameters.storage.rawValue,
             "transport": parameters.transportName, "trace_sink": parameters.tracing.sink.rawValue,
@@ -39,7 +33,6 @@ struct BenchResult: Sendable {
             "batch": parameters.batch, "operations": Int(measurement.latency.count), "errors": measurement.errors,
             "rss_bytes": usage.residentBytes.map { Int($0) }, "fsyncs": usage.disk.map { Int($0.flushes) },
             "keys": parameters.level == .processes ? parameters.keys : nil,
-            "snapshots": parameters.snapshots > 0 ? snapshotRounds : nil,
         ]
         json.numbers = [
             "read_ratio": parameters.readRatio, "rate": parameters.rate, "duration_s": measurement.seconds,
@@ -75,7 +68,6 @@ struct BenchResult: Sendable {
         if let steal = usage.steal, steal >= 0.01 {
             lines.append("  steal       the hypervisor has stopped this host for \(steal.percent) of the time")
         }
-        if parameters.snapshots > 0 { lines.append("  snapshots   \(snapshotRounds) on each node") }
         return lines.joined(separator: "\n")
     }
 }

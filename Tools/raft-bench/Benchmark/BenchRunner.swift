@@ -3,10 +3,12 @@ struct BenchRunner: Sendable {
     /// Runs a benchmark once.
     func run(_ parameters: BenchParameters) async throws -> BenchResult {
         try parameters.validate()
-        return switch parameters.level {
-        case .inprocess: BenchResult(parameters: parameters, measurement: try await runInProcess(parameters))
-        case .processes: try await LoadedCluster.filled(parameters) { try await $0.measure() }
-        }
+        let measurement =
+            switch parameters.level {
+            case .inprocess: try await runInProcess(parameters)
+            case .processes: try await LoadedCluster.running(parameters) { try await $0.measure() }
+            }
+        return BenchResult(parameters: parameters, measurement: measurement)
     }
 
     private func runInProcess(_ parameters: BenchParameters) async throws -> Measurement {
@@ -17,15 +19,11 @@ struct BenchRunner: Sendable {
 
     /// Starts a cluster and repeats a scenario on it.
     func run(_ scenario: Scenario) async throws -> ScenarioResult {
-        ScenarioResult(scenario, values: try await measure(scenario))
-    }
-
-    /// Starts a cluster, repeats a scenario on it, and returns the value of each repetition.
-    func measure(_ scenario: Scenario) async throws -> [Double] {
         try scenario.validate()
         let spares = scenario.kind == .catchUp ? scenario.repetitions : 0
-        return try await LoadedCluster.empty(scenario.cluster, settings: scenario.settings, spares: spares) {
+        let values = try await LoadedCluster.running(scenario.cluster, settings: scenario.settings, spares: spares) {
             try await ScenarioRun(scenario: scenario, loaded: $0).measure()
         }
+        return ScenarioResult(scenario, values: values)
     }
 }

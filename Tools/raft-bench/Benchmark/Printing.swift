@@ -4,17 +4,11 @@ import FoundationEssentials
 struct JSONResult: Encodable {
     var texts: [String: String?] = [:]
     var numbers: [String: Double?] = [:]
-    /// Inner objects, by their names.
-    var objects: [String: [String: Double]] = [:]
-    /// Inner objects with lists of numbers, by their names.
-    var series: [String: [String: [Double]]] = [:]
 
     func encode(to encoder: any Encoder) throws {
         func rounded(_ value: Double?) -> Double? { value.flatMap { $0.isFinite ? ($0 * 1e4).rounded() / 1e4 : nil } }
         try texts.encode(to: encoder)
         try numbers.mapValues(rounded).encode(to: encoder)
-        try objects.mapValues { $0.mapValues(rounded) }.encode(to: encoder)
-        try series.mapValues { $0.mapValues { $0.map(rounded) } }.encode(to: encoder)
     }
 
     /// Returns the object as one line, with its members sorted by name.

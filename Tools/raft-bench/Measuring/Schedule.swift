@@ -19,10 +19,7 @@ final class Schedule: Sendable {
     var end: UInt64 { actualEnd.load(ordering: .relaxed) }
 
     /// The measured time. Only valid after the end.
-    var seconds: Double { seconds(until: end) }
-
-    /// Returns the seconds from the end of the warm-up to `instant`; negative during the warm-up.
-    func seconds(until instant: UInt64) -> Double { (Double(instant) - Double(measureFrom)) / 1e9 }
+    var seconds: Double { (Double(end) - Double(measureFrom)) / 1e9 }
 
     /// Ends the schedule now, unless it has ended.
     func close() { actualEnd.store(min(end, MonotonicClock.nanoseconds()), ordering: .relaxed) }

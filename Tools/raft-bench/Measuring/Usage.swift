@@ -39,27 +39,9 @@ struct Measurement: Sendable {
     var errors: Int
     var firstError: String?
     var usage: Usage
-    /// The latency over time; empty unless the benchmark waits for snapshots.
-    var timeline: [Timeline.Point] = []
-    /// The snapshots that the nodes have finished; empty unless the benchmark waits for them.
-    var snapshots: [SnapshotWatch.Span] = []
 
     var operationsPerSecond: Double { Double(latency.count) / seconds }
 
     /// The CPU time of all nodes and clients for one operation, in microseconds.
     var processorMicroseconds: Double { usage.processorSeconds * 1e6 / Double(latency.count) }
-
-    /// The 99th percentile of the latency, in milliseconds.
-    var p99Milliseconds: Double { Double(latency.p99) / 1e6 }
-
-    /// The timeline and the snapshots as lists of numbers, by their names in JSON.
-    var series: [String: [Double]] {
-        guard !timeline.isEmpty else { return [:] }
-        return [
-            "time_s": timeline.map(\.seconds), "p50_us": timeline.map { Double($0.latency.median) / 1000 },
-            "p99_us": timeline.map { Double($0.latency.p99) / 1000 },
-            "snapshot_node": snapshots.map { Double($0.node) }, "snapshot_start_s": snapshots.map(\.start),
-            "snapshot_end_s": snapshots.map(\.end),
-        ]
-    }
 }

@@ -19,8 +19,6 @@ struct Load: Sendable {
     var count = Int.max
     /// Whether a request that has failed is sent again, unless none has succeeded for 30 seconds.
     var retries = false
-    /// Whether to record the latency over time.
-    var hasTimeline = false
     /// Whether all clients share one connection, and not a few.
     var hasOneConnection = false
 

@@ -13,7 +13,6 @@ final class LoadGenerator {
     /// The results of a load.
     struct Outcome: Sendable {
         var latency: LatencySummary
-        var timeline: [Timeline.Point]
         var errors: Int
         var firstError: String?
     }
@@ -33,7 +32,6 @@ final class LoadGenerator {
     private let histogram = LatencyHistogram()
     private let failures = Failures()
     private let ended: EventLoopPromise<Outcome>
-    private var timeline = Timeline()
     private var choice: OperationChoice
     private var running = 0
     /// The number of requests that were started or have a planned start.
@@ -54,8 +52,7 @@ final class LoadGenerator {
         self.schedule = schedule
         self.ended = ended
         eventLoop = ended.futureResult.eventLoop
-        // Loads that follow each other on a cluster must not repeat the same keys.
-        choice = OperationChoice(seed: schedule.measureFrom, readRatio: load.requests.readRatio)
+        choice = OperationChoice(seed: 0, readRatio: load.requests.readRatio)
         plannedStarts = load.rate.map { PlannedStarts(from: MonotonicClock.nanoseconds(), rate: $0) }
     }
 
@@ -131,11 +128,6 @@ final class LoadGenerator {
     /// late, which counts as its latency.
     private func startWaitingClients() {
         let now = MonotonicClock.nanoseconds()
-        // An open schedule may have ended since these starts were planned.
-        while let last = waiting.last, last.start >= schedule.end {
-            waiting.removeLast()
-            endClient()
-        }
         while let next = waiting.first, next.start <= now {
             waiting.removeFirst()
             sendRequest(of: next.client, startedAt: next.start)
@@ -173,7 +165,6 @@ final class LoadGenerator {
             lastSuccess = now
             if schedule.counts(now) {
                 histogram.record(now - start)
-                if load.hasTimeline { timeline.record(now - start, endedAt: now - schedule.measureFrom) }
             }
             startNext(of: client, at: now)
         case .failure(let error):
@@ -196,7 +187,6 @@ final class LoadGenerator {
         guard running == 0 else { return }
         ended.succeed(
             Outcome(
-                latency: LatencyHistogram.summary(of: [histogram]), timeline: timeline.points, errors: failures.count,
-                firstError: failures.first))
+                latency: LatencyHistogram.summary(of: [histogram]), errors: failures.count, firstError: failures.first))
     }
 }

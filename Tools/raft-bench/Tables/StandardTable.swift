@@ -1,7 +1,11 @@
+import ArgumentParser
+
 /// The rates of an embedded node with default settings, beside that of etcd's Raft library.
 struct StandardTable: Sendable {
     /// A group of lines that can be measured alone.
-    enum Row: String, TableRowName { case memory, pipeline, codable, durable, read, follower, client }
+    enum Row: String, CaseIterable, ExpressibleByArgument, Sendable {
+        case memory, pipeline, codable, durable, read, follower, client
+    }
 
     /// The library and the load that one line measures.
     enum Subject: Hashable, Sendable {
