@@ -160,6 +160,7 @@ generate: deps ## Every day: write the tables and files that are made from code
 	@$(SWIFT) build --build-tests $(TEST)
 	@GENERATE=1 SWIFT_RAFT_SLOW=1 scripts/run-tests.sh .build-test/debug \
 		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|Hrana|OTLP|WebSocket)SettingsTests|BackupFileTests'
+	@scripts/copy-headlines.py
 
 sim: SEEDS ?= 1000
 sim: raft-check ## More tests: simulate SEEDS fresh seeds of each workload, from FROM on
@@ -211,21 +212,23 @@ build-tools:
 
 # Prints the standard table: an embedded node beside etcd's Raft library, for which it installs Go.
 # TABLE=durable is for real processes and disks: many minutes.
-# TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes.
-# TABLE=keyvalue is for the key-value store, TABLE=sql for replicated SQLite. ROWS chooses among their rows.
-# The row round-trips of TABLE=sql is a script, which also installs and measures dqlite and PostgreSQL.
 # TABLE=modules compares the storages and the transports.
+# TABLE=width measures large requests at two sizes, beside plain SQLite and etcd.
+# TABLE=round-trips measures SQL commits over a slow network, beside dqlite and PostgreSQL, which it installs.
+# ROWS chooses among the rows of the tables standard and width. BINARIES is a directory of programs that are already built.
 bench: TABLE := standard
-bench: TRAITS = $(if $(filter sql modules,$(TABLE)),--traits default$(comma)SQLite)
-bench: ROUND_TRIPS = $(if $(filter sql,$(TABLE)),$(filter round-trips,$(or $(ROWS),round-trips)))
-bench: OTHER_ROWS = $(filter-out $(ROUND_TRIPS),$(ROWS))
-bench: PEER = $(if $(filter standard,$(TABLE)),.build/release/measure-etcd-raft)
-bench: BENCH = .build/release/raft-bench --table $(TABLE) $(if $(PEER),--peer $(PEER))
+bench: BUILT = $(or $(BINARIES),.build/release)
+bench: PEER = .build/measure-etcd-raft
+bench: PRODUCTS = $(if $(filter standard,$(TABLE)),,raftd) $(if $(filter width round-trips,$(TABLE)),raftctl,raft-bench)
+bench: TRAITS = $(if $(filter standard durable,$(TABLE)),,--traits default$(comma)Etcd$(comma)SQLite)
 bench: deps ## Speed: measure throughput and latency; TABLE=NAME chooses another table
-	@for program in $(if $(PEER),,raftd) raft-bench $(if $(ROUND_TRIPS),raftctl); do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done
-	@$(if $(PEER),scripts/build-etcd-raft.sh $(PEER))
-	@$(if $(ROUND_TRIPS),BINARIES=.build/release Tests/EndToEnd/sqlite/measure-round-trips.py)
-	@$(if $(ROWS),$(if $(OTHER_ROWS),$(BENCH) --rows $(OTHER_ROWS)),$(BENCH))
+	@for program in $(if $(BINARIES),,$(PRODUCTS)); do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done
+	@export BINARIES=$(BUILT); case $(TABLE) in \
+		width) scripts/measure-width.py $(ROWS) ;; \
+		round-trips) Tests/EndToEnd/sqlite/measure-round-trips.py ;; \
+		standard) scripts/build-etcd-raft.sh $(PEER) && $(BUILT)/raft-bench --table --peer $(PEER) $(if $(ROWS),--rows $(ROWS)) ;; \
+		*) $(BUILT)/raft-bench --table $(TABLE) $(if $(ROWS),--rows $(ROWS)) ;; \
+	esac
 
 lint: ## Every day: check format, imports, words, links, scripts and kept data
 	@$(SWIFT) format lint --strict --configuration .swift-format --recursive Package.swift \
@@ -234,6 +237,7 @@ lint: ## Every day: check format, imports, words, links, scripts and kept data
 	@scripts/check-words.sh
 	@scripts/check-guides.py
 	@scripts/link-docs.py --check
+	@scripts/copy-headlines.py --check
 	@scripts/add-switches.py --check
 	@scripts/lint-scripts.sh
 	@scripts/check-kept-data.sh

@@ -1,35 +1,25 @@
 #!/bin/bash
-# Runs the benchmarks on this host, some of them against etcd. Builds first, and then takes about an hour, in
-# which nothing else should run.
+# Measures the figures of Documentation.docc/Performance.md on this host, and writes them into that page, its plot and
+# the README's headlines. Builds first, and then takes about half an hour, in which nothing else should run.
 #
 # usage: scripts/measure-performance.sh DIRECTORY [PART...]
 #
-# DIRECTORY is on the disk to measure. By default all parts are measured. The page Performance shows the parts
-# `embedded`, `chart`, `comparison`, `tradeoffs` and `steady`.
+# DIRECTORY is on the disk to measure, and gets the raw results. By default all parts are measured. The tables of other
+# parts, and of parts that fail, stay as they are.
 #
-#   embedded       an embedded node with default settings, beside etcd's Raft library; 6 minutes, and needs no raftd
-#   chart          writes of raftd and etcd in turn, in runs of 10 s; 7 minutes
-#   comparison     reads, watches, failover and more loads beside etcd, in short runs; 6 minutes
-#   tradeoffs      an idle cluster, the CPU time of a put, and failover with equal timers, beside etcd; 15 minutes
-#   costs          the CPU time of calls of etcd's API, by thread; 2 minutes
-#   steady         tails at a constant rate, memory and restarts, beside etcd; 19 minutes
-#   contention     reads that could wait for each other, beside etcd; 3 minutes
-#   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 9 minutes
-#   large          the goals for throughput and tails with a million keys; 3 minutes
-#   growth         the cost of more keys, larger values and more nodes; 4 minutes
-#   keyvalue       ranges, watches, compaction and leases; 1 minute
-#   sql            the goals of replicated SQLite; 15 minutes, and 35 GB of disk
+#   embedded      an embedded node, beside etcd's Raft library; 2 minutes
+#   modules       the storages and the transports; 3 minutes
+#   comparison    writes, reads, watchers and failover, beside etcd; 6 minutes
+#   tradeoffs     an idle cluster, and failover with equal timers, beside etcd; 5 minutes
+#   steady        a million keys at a constant rate, beside etcd, in one run; 4 minutes
+#   round-trips   SQL commits over a slow network, beside dqlite and PostgreSQL, in one run; 2 minutes
+#   width         large requests at two sizes, beside plain SQLite and etcd; 6 minutes
 #
-# Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its plot
-# with them: scripts/show-performance.py DIRECTORY Documentation.docc/Performance.md
-#
-#   RUNS       the number of runs for each median; by default 5
-#   DURATION   the seconds of a run of `embedded` and `measurements`; by default 2
-#   KEYS       the number of keys of the large state; by default 1000000
-#   BEFORE     the directory of an earlier raftd, which `chart`, `costs` and `steady` measure too
-#   BINARIES   the directory of raftd, with the traits TLS, Etcd and SQLite, and raft-bench; by default they are built as for `make install`
+#   RUNS       the number of runs for each median; by default 3
+#   BINARIES   the directory of optimised raftd, raftctl and raft-bench of this commit, with the traits Etcd and SQLite;
+#              by default they are built. Only embedded and modules need raft-bench
 set -euo pipefail
-all='embedded|chart|comparison|tradeoffs|costs|steady|contention|measurements|large|growth|keyvalue|sql'
+all='embedded|modules|comparison|tradeoffs|steady|round-trips|width'
 usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [$all]..." >&2; exit 64; }
 [ $# -ge 1 ] || usage
 parts=("${@:2}")
@@ -37,109 +27,58 @@ parts=("${@:2}")
 for part in "${parts[@]}"; do [[ $part =~ ^($all)$ ]] || usage; done
 mkdir -p "$1"
 results=$(cd "$1" && pwd)
-export TMPDIR=$results RUNS=${RUNS:-5} DURATION=${DURATION:-2}
+[ -z "${BINARIES:-}" ] || BINARIES=$(cd "$BINARIES" && pwd)
 cd "$(dirname "$0")/.."
 file_system=$(df --output=fstype "$results" | tail -n 1)
 if [ "$file_system" = tmpfs ]; then
     echo "measure-performance: $results is in memory: choose a directory on a disk" >&2
     exit 1
 fi
-for program in openssl python3; do command -v $program >/dev/null || scripts/install-packages.sh $program >&2; done
-if [[ ${parts[*]} = *chart* ]]; then
+command -v python3 >/dev/null || scripts/install-packages.sh python3 >&2
+if [[ ${parts[*]} = *comparison* ]]; then
     python3 -c 'import matplotlib' 2>/dev/null || scripts/install-packages.sh python3-matplotlib >&2
 fi
 
-binaries=${BINARIES:-.build/static/release}
 if [ -z "${BINARIES:-}" ]; then
+    BINARIES=$PWD/.build/static/release
     scripts/install-dependencies.sh >&2
-    for product in raftd raft-bench; do
-        swift build -c release --static-swift-stdlib --traits default,TLS,Etcd,SQLite --scratch-path .build/static \
-            --product $product >&2
+    for product in raftd raftctl raft-bench; do
+        SWIFT_DETERMINISTIC_HASHING=1 swift build -c release --static-swift-stdlib --traits default,TLS,Etcd,SQLite \
+            --scratch-path .build/static --product $product >&2
     done
 fi
+export TMPDIR=$results RUNS=${RUNS:-3} BINARIES
 
-# Three processes with default settings, and values of 256 bytes. An option in the arguments replaces one from here.
-bench() {
-    "$binaries/raft-bench" --level processes --storage lmdb --transport unix --size 256 --duration $DURATION \
-        --output json "$@"
-}
-recover() { "$binaries/raft-bench" --output json --scenario "$@"; }
-say() { printf '%(%H:%M:%S)T  %s\n' -1 "$*" >&2; }
+commit=$(git rev-parse --short=8 HEAD)
+git diff --quiet HEAD -- Package.swift Sources Plugins Tools || commit+=" with changes"
+processor=$(awk -F ': ' '/^model name/ { print $2; exit }' /proc/cpuinfo)
+memory=$(awk '/^MemTotal/ { printf "%.0f", $2 / 1048576 }' /proc/meminfo)
+run="$(date +%F), at commit $commit, with $(nproc) cores (${processor:-$(uname -m)}), $memory GiB of memory and $file_system"
 
-measure_loads() {
-    rm -rf "$results"/{measurements.txt,default.json,no-snapshots.json,tcp.json,tls.json,memory.json,certificates}
-    scripts/make-certificates.sh --cluster bench --directory "$results/certificates" >/dev/null
-
-    local -A read_ratio=([writes]=0 [reads]=1)
-    for workload in writes reads; do
-        say "$workload"
-        for clients in 1 4 16 64 256 1024; do
-            for _ in $(seq "$RUNS"); do bench --read-ratio "${read_ratio[$workload]}" --clients $clients; done
-        done >"$results/$workload.json"
-    done
-
-    say "the cost of single settings"
-    for _ in $(seq "$RUNS"); do
-        bench --clients 64 >>"$results/default.json"
-        RAFTD_RAFT_SNAPSHOT_ENTRIES=0 RAFTD_RAFT_SNAPSHOT_BYTES=0 \
-            bench --clients 64 >>"$results/no-snapshots.json"
-        bench --clients 64 --transport tcp >>"$results/tcp.json"
-        bench --clients 64 --transport tcp --certificates "$results/certificates" >>"$results/tls.json"
-        bench --clients 64 --storage memory >>"$results/memory.json"
-    done
-
-    say "recoveries"
-    {
-        recover failover --runs $((10 * RUNS))
-        recover restart --runs "$RUNS" --keys 100000 --entries 1000000
-    } >"$results/recoveries.json"
-}
-
-measure_embedded() {
-    peer=$(scripts/build-etcd-raft.sh "$results/measure-etcd-raft")
-    "$binaries/raft-bench" --table standard --peer "$results/measure-etcd-raft" --runs "$RUNS" --duration "$DURATION" \
-        >"$results/embedded.md"
-    echo "Measured on $(date +%F), commit $(git rev-parse --short HEAD || echo unknown), beside $peer: medians of $RUNS runs of $DURATION s." \
-        "The host has $(nproc) cores, and $file_system on its disk." >"$results/embedded.txt"
-}
-
-# Prints the rows as they come, because they take minutes.
-measure_table() {
-    rm -f "$results/$1.json"
-    "$binaries/raft-bench" --table "$1" --save "$results/$1.json" "${@:2}" >&2
-}
-
-describe_host() {
-    version=$("$binaries/raftd" --version)
-    processor=$(awk -F ': ' '/^model name/ { print $2; exit }' /proc/cpuinfo)
-    memory=$(awk '/^MemTotal/ { printf "%.0f", $2 / 1048576 }' /proc/meminfo)
-    cat <<END
-Measured on $(date +%F): ${version/raftd/swift-raft}, commit $(git rev-parse --short HEAD || echo unknown). The host has
-$(nproc) cores (${processor:-$(uname -m)}), $memory GiB of memory, $file_system on its disk, and Linux $(uname -r | cut -d . -f 1,2).
-END
-}
-
-for part in "${parts[@]}"; do
-    say "$part"
-    case $part in
+measure() {
+    local bench=("$BINARIES/raft-bench" --output json --runs "$RUNS") compare=(Tests/EndToEnd/etcd/compare.sh "$results")
+    case $1 in
     embedded)
-        measure_embedded
-        continue
+        scripts/build-etcd-raft.sh "$results/measure-etcd-raft" >"$results/embedded.peer" &&
+            "${bench[@]}" --table standard --duration 2 --peer "$results/measure-etcd-raft" \
+                --rows memory pipeline codable durable read >"$results/embedded.json"
         ;;
-    comparison)
-        rm -f "$results/comparison.json"
-        BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" --rounds "$RUNS"
-        continue
-        ;;
-    chart | tradeoffs | costs | steady | contention)
-        BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" "--$part" --rounds "$RUNS" ${BEFORE:+--before "$BEFORE"} >/dev/null
-        continue
-        ;;
-    measurements) measure_loads ;;
-    large | growth) measure_table "$part" --runs "$RUNS" --keys "${KEYS:-1000000}" ;;
-    keyvalue) measure_table keyvalue --rows range read-all slow-watchers compaction leases idle-watches ;;
-    sql) measure_table sql --runs "$RUNS" ;;
+    modules) "${bench[@]}" --table modules >"$results/modules.json" ;;
+    comparison) "${compare[@]}" --rounds "$RUNS" >/dev/null ;;
+    tradeoffs) "${compare[@]}" --tradeoffs --rounds "$RUNS" >/dev/null ;;
+    steady) "${compare[@]}" --steady --rounds 1 --seconds 30 >/dev/null ;;
+    round-trips) Tests/EndToEnd/sqlite/measure-round-trips.py | grep '^|' >"$results/round-trips.md" ;;
+    width) scripts/measure-width.py | tee "$results/width.md" >&2 ;;
     esac
-    describe_host >"$results/$part.txt"
+}
+
+failed=()
+for part in "${parts[@]}"; do
+    printf '%(%H:%M:%S)T  %s\n' -1 "$part" >&2
+    if ! { measure "$part" && scripts/show-performance.py "$results" "$part" "$run"; }; then failed+=("$part"); fi
 done
-scripts/show-performance.py "$results"
+scripts/copy-headlines.py
+if [ ${#failed[@]} -gt 0 ]; then
+    echo "measure-performance: these parts have failed, and the page keeps their old tables: ${failed[*]}" >&2
+    exit 1
+fi

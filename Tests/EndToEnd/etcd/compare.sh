@@ -1,8 +1,7 @@
 #!/bin/bash
-# Gets etcd and the clients, and then runs compare.py, which measures raftd and etcd. `compare.sh --help` says more.
+# Gets etcd and its client, and then runs compare.py, which measures raftd and etcd. `compare.sh --help` says more.
 . "$(dirname "$0")/common.sh"
 need python3 python3
-need h2load nghttp2-client
 need ss iproute2
 get_etcd sid # Debian's newest, unless there is one on the path.
 get_load

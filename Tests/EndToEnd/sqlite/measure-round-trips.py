@@ -1,17 +1,17 @@
 #!/usr/bin/env python3
 """Measures the commits per round trip between members: of raftd, dqlite, and PostgreSQL with a synchronous standby.
 
-usage: BINARIES=DIRECTORY Tests/EndToEnd/sqlite/measure-round-trips.py [PAGE]
+usage: BINARIES=DIRECTORY Tests/EndToEnd/sqlite/measure-round-trips.py
 
 Proxies delay the bytes between members so long that disks and CPUs hardly count. The clients reach the leader without a
-delay, and each waits for its reply. Prints a table after three minutes, and also writes it into PAGE, which is
-Performance.md. Installs Debian's packages of dqlite and PostgreSQL if they are missing.
+delay, and each waits for its reply. Prints a table after two minutes.
+Installs Debian's packages of dqlite and PostgreSQL if they are missing.
 """
-import bisect, concurrent.futures, contextlib, ctypes.util, glob, os, pathlib, random, re, shutil, signal, socket, struct, subprocess, sys, time
+import bisect, concurrent.futures, contextlib, ctypes.util, glob, os, pathlib, random, shutil, signal, socket, struct, subprocess, sys, time
 
 sys.dont_write_bytecode = True
 from clients import hrana
-from cluster import ADDRESSES, BINARIES, ROOT, GatewayCluster
+from cluster import ADDRESSES, ROOT, GatewayCluster
 from lib.cluster import Cluster, delayed_reader, proxy, split, wait_until
 
 CLIENTS = 16
@@ -175,23 +175,14 @@ class Postgres(Cluster):
         return PostgresClient(self.listening[1])
 
 
-def insert_rows(count):
-    return lambda client: client.execute(
-        f"WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {count}) INSERT INTO t SELECT i FROM n")
-
-
 def interactive_transaction(client):
     for sql in "BEGIN", INSERT, "COMMIT":
         client.execute(sql)
 
 
-# The name, what a client repeats, and raftd's goal: in words, and as a function of its result in the row above.
-ROWS = [("single `INSERT`", lambda client: client.execute(INSERT), "12", lambda _: 12),
-        ("a transaction of two `INSERT`s in one request", lambda client: client.batch(INSERT, INSERT),
-         "half of the row above", lambda above: above / 2),
-        ("`BEGIN`, `INSERT`, `COMMIT` in three requests", interactive_transaction, "0.9", lambda _: 0.9),
-        ("`INSERT` of 500 rows", insert_rows(500), "", lambda _: 0),
-        ("`INSERT` of 520 rows", insert_rows(520), "a third of the row above", lambda above: above / 3)]
+ROWS = {"single `INSERT`": lambda client: client.execute(INSERT),
+        "a transaction of two `INSERT`s in one request": lambda client: client.batch(INSERT, INSERT),
+        "`BEGIN`, `INSERT`, `COMMIT` in three requests": interactive_transaction}
 
 
 def commits_per_round_trip(system, work):
@@ -217,17 +208,8 @@ for kind in Raftd, Dqlite, Postgres:
     with kind() as system:
         print(f"measuring {system.name}", file=sys.stderr)
         system.connect().execute("CREATE TABLE t (a INT)")
-        results[system.name] = [commits_per_round_trip(system, work) for _, work, *_ in ROWS]
+        results[system.name] = [commits_per_round_trip(system, work) for work in ROWS.values()]
 
-commit = subprocess.run(["git", "-C", ROOT, "rev-parse", "--short", "HEAD"], capture_output=True, text=True).stdout.strip()
-lines = [f"Measured on {time.strftime('%F')}, commit {commit or 'unknown'}{', with a debug build' * (BINARIES.name == 'debug')}: "
-         f"one run of {DURATION} s, with {CLIENTS} clients and a round trip of {ROUND_TRIP * 1000:.0f} ms. The host has {os.cpu_count()} cores.",
-         "", f"| commits per round trip | {' | '.join(results)} | goal of raftd |", "|---|---|---|---|---|"]
-for row, (name, _, goal, minimum) in enumerate(ROWS):
-    cells = [f"{values[row]:.{1 if values[row] >= 2 else 2}f}" for values in results.values()]
-    is_missed = results["raftd"][row] < minimum(results["raftd"][row - 1])
-    lines.append(f"| {name} | {' | '.join(cells)} | {goal}{': not reached' * is_missed} |")
-print(table := "\n".join(lines))
-if len(sys.argv) > 1:
-    page = pathlib.Path(sys.argv[1])
-    page.write_text(re.sub("(?s)(?<=<!-- generated: round-trips -->).*?(?=<!-- end -->)", f"\n\n{table}\n\n", page.read_text()))
+print(f"| commits per round trip | {' | '.join(results)} |\n|---|---|---|---|")
+for name, *values in zip(ROWS, *results.values()):
+    print(f"| {name} |", *(f"{value:.{1 if value >= 2 else 2}f} |" for value in values))
