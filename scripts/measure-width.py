@@ -168,13 +168,18 @@ class Etcd(KeyValue):
 class SQL(System):
     """Replicated SQLite, through Hrana."""
 
+    baton: str | None = None
+    in_transaction = False
+
     def start(self, node: int) -> None:
         self.start_raftd("sql", "hrana")
 
     def pipeline(self, *requests: object) -> list[Any]:
         """Returns the result of each request, which may be an error."""
-        reply = json.load(self.post("/v3/pipeline", {"requests": [*requests, {"type": "close"}]}))
-        return list(reply["results"][:-1])
+        closing = [] if self.in_transaction else [{"type": "close"}]
+        reply = json.load(self.post("/v3/pipeline", {"baton": self.baton, "requests": [*requests, *closing]}))
+        self.baton = reply["baton"]
+        return list(reply["results"][: len(requests)])
 
     def request(self, **request: object) -> Any:
         (result,) = self.pipeline(request)
@@ -185,6 +190,14 @@ class SQL(System):
     def execute(self, sql: str) -> int:
         """Returns the number of rows of a statement."""
         return len(self.request(type="execute", stmt={"sql": sql})["rows"])
+
+    def transaction(self, statements: Sequence[str]) -> None:
+        """Runs statements in one transaction, with a request for each."""
+        self.in_transaction = True
+        for sql in "BEGIN", *statements:
+            self.execute(sql)
+        self.in_transaction = False
+        self.execute("COMMIT")
 
     def script(self, sql: str) -> None:
         self.request(type="sequence", sql=sql)
@@ -266,7 +279,9 @@ class SQLite(SQL):
 # MARK: Workloads. Each also checks its result, so that an incomplete one does not look fast.
 
 SALES = "CREATE TABLE sale (id INTEGER PRIMARY KEY, amount INT, name TEXT UNIQUE, note TEXT)"
+WORDS = "CREATE VIRTUAL TABLE word USING fts5 (text)"
 INSERT, SELECT = "INSERT INTO sale VALUES (?, ?, ?, ?)", "SELECT * FROM sale"
+LOOKUP = f"{SELECT} WHERE id = 0"
 
 
 def sales(count: int) -> list[tuple[int, int, str, str]]:
@@ -349,7 +364,7 @@ def returning(system: SQL, size: int) -> None:
 
 
 def duplicates(system: SQL, size: int) -> None:
-    system.execute("CREATE VIRTUAL TABLE word USING fts5 (text)")
+    system.execute(WORDS)
     statements = [f"INSERT INTO sale VALUES {row}" for row in sales(size) for _ in range(1 + row[0] % 2)]
     with inserting(system, size):
         system.skip_duplicates(["BEGIN IMMEDIATE", *statements, "COMMIT"])
@@ -365,6 +380,29 @@ def drop(system: SQL, size: int) -> None:
     with system.measured():
         for number in range(size - 10, size):
             system.execute(f"DROP TABLE t{number}")
+
+
+def savepoints(system: SQL, size: int) -> None:
+    rounds = (("SAVEPOINT s", f"INSERT INTO sale VALUES {row}", LOOKUP, "RELEASE s") for row in sales(size))
+    statements = [sql for each in rounds for sql in each]
+    with inserting(system, size):
+        system.transaction(statements)
+
+
+def transactions(system: SQL, size: int) -> None:
+    create_tables(system, size)
+    system.execute(WORDS)
+    with inserting(system, 100):
+        for row in sales(100):
+            system.transaction([LOOKUP, f"INSERT INTO sale VALUES {row}"])
+
+
+def rejections(system: SQL, size: int) -> None:
+    create_tables(system, size)
+    system.execute(WORDS)
+    with inserting(system, 1):
+        for _ in range(200):
+            system.skip_duplicates([f"INSERT INTO sale VALUES {sales(1)[0]}"])
 
 
 def hash_keys(system: KeyValue, size: int) -> None:
@@ -397,6 +435,9 @@ ROWS = {
     "duplicates": Row("`INSERT`s with duplicates, beside FTS5", 1_500, duplicates),
     "create": Row("tables with an index, one by one", 50, create),
     "drop": Row("tables, of which ten are dropped", 75, drop),
+    "savepoints": Row("savepoints in an interactive transaction", 100, savepoints),
+    "transactions": Row("tables and FTS5, beside 100 transactions", 50, transactions),
+    "rejections": Row("tables and FTS5, beside 200 duplicate `INSERT`s", 50, rejections),
     "hashkv": Row("keys in `HashKV`", 20_000, hash_keys, (KeyValue, Etcd)),
 }
 
