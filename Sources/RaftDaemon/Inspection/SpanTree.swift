@@ -28,12 +28,12 @@ package struct SpanTree: Hashable, Sendable, CustomStringConvertible {
                 roots.append(span)
             }
         }
-        let serviceWidth = ColumnWidth(of: spans.map(\.service))
+        let width = ColumnWidth.fitting(spans.map(\.service.count))
         var text = "trace \(trace.onOneLine), \(spans.count) spans\n"
         // Spans that are their own ancestors are not reachable from a root, so this loop always terminates.
         var waiting = roots.reversed().map { (span: $0, depth: 0) }
         while let (span, depth) = waiting.popLast() {
-            let service = serviceWidth.pad(span.service)
+            let service = span.service + String(repeating: " ", count: max(0, width - span.service.count))
             var line = "\(service)  " + String(repeating: "  ", count: min(depth, Self.deepest)) + span.name
             if !span.fields.isEmpty { line += " " + span.fields.joined(separator: " ") }
             if span.links > 0 { line += " (and \(span.links) other traces)" }
