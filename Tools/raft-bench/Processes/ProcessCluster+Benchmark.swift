@@ -25,7 +25,7 @@ extension ProcessCluster {
     /// Removes the size limit of the store if this number of values would come near it.
     func ensureCapacity(forValues count: Int, of size: Int) async throws {
         guard count * (size + KeyValueLimits.versionOverhead) > KeyValueLimits().sizeBytes / 2 else { return }
-        try await client().store.setLimits(KeyValueLimits(sizeBytes: 0))
+        try await KeyValueStore(client()).setLimits(KeyValueLimits(sizeBytes: 0))
     }
 
     /// Starts a node that is not a member, and waits until it answers.
