@@ -192,10 +192,10 @@ class SQL(System):
         return len(self.request(type="execute", stmt={"sql": sql})["rows"])
 
     def transaction(self, statements: Sequence[str]) -> None:
-        """Runs statements in one transaction, with a request for each."""
+        """Runs statements in one transaction, with a request for each. It skips duplicates."""
         self.in_transaction = True
         for sql in "BEGIN", *statements:
-            self.execute(sql)
+            self.skip_duplicates([sql])
         self.in_transaction = False
         self.execute("COMMIT")
 
@@ -276,12 +276,11 @@ class SQLite(SQL):
         return connection
 
 
-# MARK: Workloads. Each also checks its result, so that an incomplete one does not look fast.
+# MARK: Workloads. They also count their rows, so that an incomplete one does not look fast.
 
 SALES = "CREATE TABLE sale (id INTEGER PRIMARY KEY, amount INT, name TEXT UNIQUE, note TEXT)"
 WORDS = "CREATE VIRTUAL TABLE word USING fts5 (text)"
 INSERT, SELECT = "INSERT INTO sale VALUES (?, ?, ?, ?)", "SELECT * FROM sale"
-LOOKUP = f"{SELECT} WHERE id = 0"
 
 
 def sales(count: int) -> list[tuple[int, int, str, str]]:
@@ -382,11 +381,15 @@ def drop(system: SQL, size: int) -> None:
             system.execute(f"DROP TABLE t{number}")
 
 
-def savepoints(system: SQL, size: int) -> None:
-    rounds = (("SAVEPOINT s", f"INSERT INTO sale VALUES {row}", LOOKUP, "RELEASE s") for row in sales(size))
-    statements = [sql for each in rounds for sql in each]
-    with inserting(system, size):
+def triggers(system: SQL, size: int) -> None:
+    create_tables(system, size)
+    system.execute(WORDS)
+    system.execute(SALES)
+    system.execute("CREATE TRIGGER search AFTER INSERT ON sale BEGIN INSERT INTO word VALUES (new.name); END")
+    statements = [f"INSERT INTO sale VALUES {row}" for row in sales(size) for _ in range(2)]
+    with system.measured():
         system.transaction(statements)
+    expect(system.stream("SELECT text FROM word"), size)
 
 
 def transactions(system: SQL, size: int) -> None:
@@ -394,26 +397,30 @@ def transactions(system: SQL, size: int) -> None:
     system.execute(WORDS)
     with inserting(system, 100):
         for row in sales(100):
-            system.transaction([LOOKUP, f"INSERT INTO sale VALUES {row}"])
+            system.transaction([f"{SELECT} WHERE id = 0", f"INSERT INTO sale VALUES {row}"])
 
 
-def rejections(system: SQL, size: int) -> None:
-    create_tables(system, size)
-    system.execute(WORDS)
-    with inserting(system, 1):
-        for _ in range(200):
-            system.skip_duplicates([f"INSERT INTO sale VALUES {sales(1)[0]}"])
-
-
-def hash_keys(system: KeyValue, size: int) -> None:
+def fill_keys(system: KeyValue, size: int) -> None:
     generator = random.Random(1)
     pairs = [(b"/registry/pods/%016x" % generator.getrandbits(64), generator.randbytes(512)) for _ in range(size)]
     puts = [{"key": base64.b64encode(key).decode(), "value": base64.b64encode(value).decode()} for key, value in pairs]
     puts += puts[: size // 4]  # These keys also have a history.
     for first in range(0, len(puts), 100):
         system.post("/v3/kv/txn", {"success": [{"request_put": put} for put in puts[first : first + 100]]}).read()
+
+
+def hash_keys(system: KeyValue, size: int) -> None:
+    fill_keys(system, size)
     with system.measured():
         system.post("/v3/maintenance/hashkv", {}).read()
+
+
+def sorted_keys(system: KeyValue, size: int) -> None:
+    fill_keys(system, size)
+    everything = base64.b64encode(b"\0").decode()
+    request = {"key": everything, "range_end": everything, "sort_order": "ASCEND", "sort_target": "MOD", "keys_only": True}
+    with system.measured():
+        expect(len(json.load(system.post("/v3/kv/range", request))["kvs"]), size)
 
 
 class Row(NamedTuple):
@@ -435,9 +442,9 @@ ROWS = {
     "duplicates": Row("`INSERT`s with duplicates, beside FTS5", 1_500, duplicates),
     "create": Row("tables with an index, one by one", 50, create),
     "drop": Row("tables, of which ten are dropped", 75, drop),
-    "savepoints": Row("savepoints in an interactive transaction", 100, savepoints),
+    "triggers": Row("tables, and duplicates with an FTS5 trigger", 50, triggers),
     "transactions": Row("tables and FTS5, beside 100 transactions", 50, transactions),
-    "rejections": Row("tables and FTS5, beside 200 duplicate `INSERT`s", 50, rejections),
+    "sorted": Row("keys sorted by revision", 15_000, sorted_keys, (KeyValue, Etcd)),
     "hashkv": Row("keys in `HashKV`", 20_000, hash_keys, (KeyValue, Etcd)),
 }
 
