@@ -339,7 +339,7 @@ def fetch(system: SQL, size: int) -> None:
 
 
 def execute_many(system: SQL, size: int) -> None:
-    rows = sales(size)
+    rows = [(*row[:3], "") for row in sales(size)]  # Without notes, so that the transaction fits in one command.
     with contextlib.closing(system.connect()) as connection, inserting(system, size):
         connection.executemany(INSERT, rows)
         connection.commit()
@@ -400,27 +400,15 @@ def transactions(system: SQL, size: int) -> None:
             system.transaction([f"{SELECT} WHERE id = 0", f"INSERT INTO sale VALUES {row}"])
 
 
-def fill_keys(system: KeyValue, size: int) -> None:
+def hash_keys(system: KeyValue, size: int) -> None:
     generator = random.Random(1)
     pairs = [(b"/registry/pods/%016x" % generator.getrandbits(64), generator.randbytes(512)) for _ in range(size)]
     puts = [{"key": base64.b64encode(key).decode(), "value": base64.b64encode(value).decode()} for key, value in pairs]
     puts += puts[: size // 4]  # These keys also have a history.
     for first in range(0, len(puts), 100):
         system.post("/v3/kv/txn", {"success": [{"request_put": put} for put in puts[first : first + 100]]}).read()
-
-
-def hash_keys(system: KeyValue, size: int) -> None:
-    fill_keys(system, size)
     with system.measured():
         system.post("/v3/maintenance/hashkv", {}).read()
-
-
-def sorted_keys(system: KeyValue, size: int) -> None:
-    fill_keys(system, size)
-    everything = base64.b64encode(b"\0").decode()
-    request = {"key": everything, "range_end": everything, "sort_order": "ASCEND", "sort_target": "MOD", "keys_only": True}
-    with system.measured():
-        expect(len(json.load(system.post("/v3/kv/range", request))["kvs"]), size)
 
 
 class Row(NamedTuple):
@@ -444,7 +432,6 @@ ROWS = {
     "drop": Row("tables, of which ten are dropped", 75, drop),
     "triggers": Row("tables, and duplicates with an FTS5 trigger", 50, triggers),
     "transactions": Row("tables and FTS5, beside 100 transactions", 50, transactions),
-    "sorted": Row("keys sorted by revision", 15_000, sorted_keys, (KeyValue, Etcd)),
     "hashkv": Row("keys in `HashKV`", 20_000, hash_keys, (KeyValue, Etcd)),
 }
 
