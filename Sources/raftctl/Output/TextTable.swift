@@ -14,13 +14,10 @@ struct TextTable {
         let endsRow: Bool
     }
 
-    /// The width up to which every cell counts. A wider one counts if it has at most twice the mean of its column.
-    private static let alignedWidth = 64
-
     /// The text of all cells, in one buffer, because a query may have millions.
     private var bytes: [UInt8] = []
     private var cells: [Cell] = []
-    /// The width of each column in the rows that were taken, up to ``alignedWidth``.
+    /// The width of each column in the rows that were taken, up to `ColumnWidth.aligned`.
     private var earlierWidths: [Int]
 
     init(_ heads: String...) { self.init(heads: heads) }
@@ -53,7 +50,7 @@ struct TextTable {
     mutating func takeLines() -> [UInt8] {
         let widths = widths
         defer {
-            earlierWidths = widths.map { min($0, Self.alignedWidth) }
+            earlierWidths = widths.map { min($0, ColumnWidth.aligned) }
             bytes.removeAll(keepingCapacity: true)
             cells.removeAll(keepingCapacity: true)
         }
@@ -66,7 +63,7 @@ struct TextTable {
             totals[cell.column].width += cell.width
             totals[cell.column].cells += 1
         }
-        let limits = totals.map { max(Self.alignedWidth, 2 * $0.width / max(1, $0.cells)) }
+        let limits = totals.map { ColumnWidth.limit(total: $0.width, cells: $0.cells) }
         var widths = earlierWidths
         for cell in cells where cell.column < limits.count && cell.width <= limits[cell.column] {
             widths[cell.column] = max(widths[cell.column], cell.width)
