@@ -33,13 +33,14 @@ echo "-- the README"
     "$(swift build --show-bin-path)/event-file-daemon" check --config node.yaml
 )
 
-for guide in Embedding ThreeHosts; do
+for page in Sources/RaftCore/Documentation.docc/Embedding.md Documentation.docc/AcrossHosts.md; do
+    guide=$(basename "$page" .md)
     echo "-- the guide $guide"
     rm -rf "$guide"
     mkdir "$guide"
     # The manifest is the Swift block that begins with the version of the tools.
     awk '/^\/\/ swift-tools-version/ { inside = 1 } /^```$/ { if (inside) exit } inside { print }' \
-        "$package/Sources/RaftCore/Documentation.docc/$guide.md" >"$guide/Package.swift"
+        "$package/$page" >"$guide/Package.swift"
     # Building it would compile GRDB or BoringSSL.
     swift package --package-path "$guide" dump-package >/dev/null
 done

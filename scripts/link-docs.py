@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks the links between guides, or makes them work in the site of build-docs.sh.
 
-Guides have the relative links and anchors of GitHub, such as `[the mark](Operating.md#the-mark)`. DocC passes them on
+Guides have the relative links and anchors of GitHub, such as `[the mark](Health.md#the-mark)`. DocC passes them on
 unchanged, so this script points them to the pages of the site. It also links file names of guides in doc comments, such
 as `Metrics.md`, and "Documentation" at the top of every page, which leads to the start page.
 

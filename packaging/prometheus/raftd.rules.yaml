@@ -51,7 +51,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Split brain: a node has the cluster name of {{ $labels.job }}{{ with $labels.cluster }} ({{ . }}){{ end }}, but another identity"
-          description: raftctl status names the node. See the section Split brain of the guide Troubleshooting.
+          description: raftctl status names the node. See the section Split brain of the guide Quorum problems.
 
       # A restart of three nodes, one after another, changes the leader up to three times.
       - alert: RaftLeaderChanges
@@ -115,7 +115,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The state of {{ $labels.instance }}{{ with $labels.cluster }} ({{ . }}){{ end }} has diverged from that of other members"
-          description: Run raftctl verify, and see the guide Troubleshooting.
+          description: Run raftctl verify, and see the section Diverged states of the guide Data problems.
 
       # Only a node that the archiver has reported to has the metric, until it restarts. Then its last value counts for a week.
       - alert: RaftArchiveBehind

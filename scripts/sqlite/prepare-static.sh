@@ -26,7 +26,7 @@ int main(void) {
 C
 description=$("$destination/describe")
 read -r version released lacks <<<"$description"
-advice="see “Upgrading SQLite” in Plugins/SQLite/README.md, and name another with SQLITE=FOLDER"
+advice="see “Upgrading SQLite” in Documentation.docc/Upgrading.md, and name another with SQLITE=FOLDER"
 [ -z "$lacks" ] || { echo "$library $lacks: $advice" >&2; exit 1; }
 echo "the programs hold SQLite $version, from $library"
 if [[ $released < $(date --date '2 years ago' +%F) ]]; then

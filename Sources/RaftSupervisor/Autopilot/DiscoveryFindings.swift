@@ -125,7 +125,7 @@ package struct DiscoveryFindings: Sendable {
             if case .duplicateID = conflict {
                 return report("\(conflict), so that id cannot join", advice: "stop one of them, or give it another id")
             }
-            let advice = "see “An old volume blocks joins” in the guide “Troubleshooting”"
+            let advice = "see “An old volume blocks joins” in the guide “Quorum problems”"
             if status.cluster == nil { return report("\(node) joins no cluster, because \(conflict)", advice: advice) }
             // A restored or removed node has a more urgent problem, and reports its namesakes itself.
             guard isMember else { return DiscoveryReport() }
@@ -158,7 +158,7 @@ package struct DiscoveryFindings: Sendable {
                 advice: minimumVoters == nil
                     ? "its autopilot is off, so add it with raftctl member add"
                     : "wait a moment; then see the status of a member. If none has data, see “No node has "
-                        + "data” in the guide “Troubleshooting”")
+                        + "data” in the guide “Quorum problems”")
         }
         let count = Set(result.others.map(\.member.id)).count + 1
         let caution = round.unanswered.isEmpty ? "" : ", and that no node with data is down or cut off"

@@ -27,7 +27,7 @@ extension Diagnosis {
             let what = namesake.restoredFiles == nil ? "split brain: node \(id)" : "restored node \(id)"
             return problem(
                 "\(what) has the cluster name \(own.clusterName), but the identity \(namesake.cluster)",
-                advice: "keep clients away from it, and see “Split brain” in the guide “Troubleshooting”",
+                advice: "keep clients away from it, and see “Split brain” in the guide “Quorum problems”",
                 command: askIt)
         }
         if let files = namesake.restoredFiles, id > own.node {
@@ -40,7 +40,7 @@ extension Diagnosis {
             "a cluster with this name exists: node \(id) has the identity \(namesake.cluster)",
             advice: "to rejoin that cluster, stop node \(own.node), move away \(restore.files), and start it "
                 + "again; but if the backup is to replace it, or only its marks are left, see “A restored node waits” "
-                + "in the guide “Troubleshooting”",
+                + "in the guide “Restore”",
             command: askIt)
     }
 

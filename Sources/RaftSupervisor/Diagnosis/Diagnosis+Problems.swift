@@ -262,7 +262,7 @@ extension Diagnosis {
                         + "\(first.appliedBy) has applied it, so their states may have diverged"
                         + architectureHint(among: [first.refusedBy, first.appliedBy]),
                     advice: "stop an upgrade that is under way, and see “Diverged states” in the guide "
-                        + "“Troubleshooting”; a comparison that finds equal states clears this alarm",
+                        + "“Data problems”; a comparison that finds equal states clears this alarm",
                     command: "raftctl verify"))
         }
         if status.role == .leader, let problem = Problem.version(status, in: view) {
@@ -361,7 +361,7 @@ extension Diagnosis.Problem {
                 + "outdated",
             advice: "check that its disk is mounted; if its latest data still exists, stop it, and put that back. "
                 + "Otherwise it gets the data from a leader. Do not bootstrap, and keep its mark; if no member has "
-                + "data, see “No node has data” in the guide “Troubleshooting”",
+                + "data, see “No node has data” in the guide “Quorum problems”",
             command: askAnother)
     }
 

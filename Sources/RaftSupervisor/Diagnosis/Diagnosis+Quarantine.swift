@@ -3,7 +3,7 @@ import RaftMembership
 
 // The problems of states that have diverged (rule H4). They come from the configuration, so they outlive restarts.
 extension Diagnosis {
-    private static let guide = "see “Diverged states” in the guide “Troubleshooting”"
+    private static let guide = "see “Diverged states” in the guide “Data problems”"
     private static let choice = "back up and inspect each state, and choose the right one with raftctl verify --keep ID"
 
     var problemsOfAudit: [Problem] {

@@ -16,7 +16,7 @@ extension Diagnosis {
             message: "the state of every member is corrupt, so none can repair the others",
             advice: "keep all data, check the disks, and restore a backup or the archive into a new cluster"
                 + (isEmbedded ? " with the command restore of the program (see runRaftCommand)" : "")
-                + ": see “Every state is corrupt” in the guide “Troubleshooting”",
+                + ": see “Every state is corrupt” in the guide “Data problems”",
             command: isEmbedded ? Problem.watch : "\(deployment.daemon) restore --config FILE BACKUP")
     }
 

@@ -182,7 +182,7 @@ package struct Diagnosis: Sendable {
 
     /// The recovery from quorum loss that may lose writes. It is shown after all problems, whose remedies lose none.
     package var lastResort: (advice: String, command: String?)? {
-        let guide = "follow “Quorum loss” in the guide “Troubleshooting”. "
+        let guide = "follow “Quorum loss” in the guide “Quorum problems”. "
         guard !members.isEmpty else { return nil }
         if let nodes = unelectableMembers, nodes.count == members.count, let newest = nodes.first {
             return recovery("otherwise recover node \(newest), and " + guide, from: nodes, on: "stopped node \(newest)")

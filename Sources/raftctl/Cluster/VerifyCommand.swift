@@ -147,7 +147,7 @@ extension StateComparison {
             } else {
                 "The leader quarantines \(named(diverged)), and raftctl status shows the repair."
             }
-        return "\n\(result)\nSee “Diverged states” in the guide “Troubleshooting”.\n"
+        return "\n\(result)\nSee “Diverged states” in the guide “Data problems”.\n"
     }
 
     private func named(_ nodes: [NodeID]) -> String {

@@ -72,7 +72,7 @@ struct StatusReport {
         return Failure(
             .statesDiverged,
             "the endpoints have \(identities.count) cluster identities (\(groups.joined(separator: "; "))): see "
-                + "“Split brain” in the guide “Troubleshooting”")
+                + "“Split brain” in the guide “Quorum problems”")
     }
 
     /// Returns the failure of `raftctl status` after it has printed this report; nil if it succeeds.

@@ -381,7 +381,7 @@ check("they have the data", [running["raft-3"].raftctl("get", key).strip() for k
 eventually("the archiver continues with the new cluster", lambda: len(list(archive.glob("*/"))) == 2)
 running["raft-archive-0"].stop(grace=10)
 
-settings = re.search(r"(?s)```\n(REMOTE=.*?)```", (ROOT / "Documentation.docc/Operating.md").read_text())[1]
+settings = re.search(r"(?s)```\n(REMOTE=.*?)```", (ROOT / "Documentation.docc/Backups.md").read_text())[1]
 (WORK / "offsite.env").write_text(settings := re.sub(r"https://\S+", "http://10.77.0.254:9000", settings))
 os.environ.update(line.split("=", 1) for line in settings.splitlines())
 os.environ.update(MINIO_ROOT_USER=os.environ["RCLONE_S3_ACCESS_KEY_ID"], MINIO_BROWSER="off", HOME=str(WORK), no_proxy="*", NO_PROXY="*",

@@ -11,7 +11,7 @@ from lib.client import load, put
 from lib.cluster import ROOT, Cluster, binaries, free_addresses, wait_until
 
 BINARIES = binaries()
-SECTION = re.search(r"(?s)\n### Off-site backups\n(.*?)\n### ", (ROOT / "Documentation.docc/Operating.md").read_text())[1]
+SECTION = re.search(r"(?s)\n## Off-site backups\n(.*?)\n## ", (ROOT / "Documentation.docc/Backups.md").read_text())[1]
 SETTINGS = re.search(r"(?s)```\n(REMOTE=.*?)```", SECTION)[1]
 _, DOWNLOAD, RESTORE = re.findall(r"(?s)```sh\n(.*?)```", SECTION)
 MEMBERS = [1, 2, 3]

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs the commands of the guide "A cluster across hosts" on three hosts, each with systemd and a network of its own.
+# Runs the commands of the guides "A cluster across hosts" and "Manage certificates" on three hosts, each with systemd and
+# a network of its own.
 #
 #   Tests/EndToEnd/system/across-hosts.sh PACKAGE.deb
 #
@@ -14,7 +15,7 @@ if [ $# != 1 ] || [ ! -f "$1" ]; then
     exit 64
 fi
 repository=$(cd "$(dirname "$0")/../../.." && pwd)
-guide=$repository/Documentation.docc/AcrossHosts.md
+guides=("$repository"/Documentation.docc/{AcrossHosts,Certificates}.md)
 # shellcheck source=common.bash
 . "$repository/Tests/EndToEnd/system/common.bash"
 # shellcheck source=hosts.bash
@@ -71,7 +72,7 @@ scp() {
 export work
 export -f box host make ssh scp
 
-# commands HEADING...: prints the shell commands below these headings of the guide.
+# commands HEADING...: prints the shell commands below these headings of the guides.
 commands() {
     local heading
     for heading in "$@"; do
@@ -79,7 +80,7 @@ commands() {
             /^##+ / { sub(/^#+ /, ""); is_inside = $0 == heading }
             /^```$/ { is_command = 0 }
             is_inside && is_command
-            /^```sh$/ { is_command = 1 }' "$guide" | grep . || echo "echo 'the guide has no commands below: $heading' >&2; exit 1"
+            /^```sh$/ { is_command = 1 }' "${guides[@]}" | grep . || echo "echo 'the guide has no commands below: $heading' >&2; exit 1"
     done
 }
 # follow NAME COMMANDS [ID]: runs commands of the guide here, or on one of the three hosts, up to the first that fails.

@@ -80,7 +80,7 @@ check "only the user raftd can read the files" test "$(find $archive -printf '%u
 
 say "uploading to object storage"
 # guide FIRST-WORD: prints the block of the guide that begins with this word.
-guide() { sed -n '/^### Off-site backups/,/^### /p' /opt/source/Documentation.docc/Operating.md | sed -n "/^$1/,/^\`/p" | sed '$d'; }
+guide() { sed -n '/^## Off-site backups/,/^## /p' /opt/source/Documentation.docc/Backups.md | sed -n "/^$1/,/^\`/p" | sed '$d'; }
 with_settings() { (set -a && . /etc/raftd/offsite.env && RCLONE_CONFIG=/dev/null && eval "$1"); }
 upload_is() { [ "$(property raftd-offsite@1.service ActiveState)" = "$1" ]; }
 guide REMOTE= | sed 's|https://.*|http://127.0.0.1:9000|' >/etc/raftd/offsite.env

@@ -185,8 +185,7 @@ struct PackageTemplateTests {
     @Test(
         "The guides depend on the same versions of swift-raft as a new package",
         arguments: [
-            "README.md", "Sources/RaftCore/Documentation.docc/Embedding.md",
-            "Sources/RaftCore/Documentation.docc/ThreeHosts.md",
+            "README.md", "Sources/RaftCore/Documentation.docc/Embedding.md", "Documentation.docc/AcrossHosts.md",
         ])
     func requirement(guide: String) throws {
         let text = String(decoding: try Data(contentsOf: URL(filePath: "\(packageDirectory)/\(guide)")), as: UTF8.self)

@@ -3,20 +3,24 @@ import Glibc
 import TestHelpers
 import Testing
 
-/// Users search `Troubleshooting.md` for the words of a message, so it must quote the messages that the programs print.
-@Suite("The guide Troubleshooting")
+/// Users search the guides for the words of a message, so these must quote the messages that the programs print.
+@Suite("The guides to repairs")
 struct TroubleshootingTests {
-    private static let page = "Documentation.docc/Troubleshooting.md"
+    private static let pages = [
+        "QuorumProblems", "ResourceProblems", "HaltsAndCrashes", "DataProblems", "ConnectionProblems", "Backups",
+        "Restoring",
+    ]
 
-    @Test("Every message that the page quotes is printed by some source file", .slow)
+    @Test("Every message that a page quotes is printed by some source file", .slow)
     func messages() throws {
-        let messages = try Self.text(of: Self.page).split(separator: "\n").compactMap(Self.message)
+        let text = try Self.pages.map { try Self.text(of: "Documentation.docc/\($0).md") }.joined()
+        let messages = text.split(separator: "\n").compactMap(Self.message)
         #expect(messages.count > 40, "each message must be on its own line")
         try Self.sources().withCString { sources in
             for message in messages {
                 // An ellipsis stands for a value. What is left beside it may be a single word.
                 for part in message.split(separator: "…") where part.count > 3 && strstr(sources, String(part)) == nil {
-                    Issue.record("\(Self.page) quotes “\(message)”, but no source file has “\(part)”")
+                    Issue.record("a guide quotes “\(message)”, but no source file has “\(part)”")
                 }
             }
         }

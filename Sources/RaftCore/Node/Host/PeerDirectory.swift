@@ -65,7 +65,7 @@ struct PeerDirectory {
             return
                 "\(needed) of \(half.count) voters are needed; \(nodes) not been heard from for "
                 + "\(shortest / 1_000_000_000) s: start the nodes that are down, or see “Quorum loss” in "
-                + "the guide “Troubleshooting”"
+                + "the guide “Quorum problems”"
         }
         return nil
     }

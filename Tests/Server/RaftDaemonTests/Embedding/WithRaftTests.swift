@@ -305,9 +305,9 @@ struct WithRaftTests {
     }
 
     #if TLS
-    @Test("The settings of the guide “Three hosts” are valid")
+    @Test("The settings of the guide “A cluster across hosts” are valid")
     func guide() throws {
-        let text = try Article("Sources/RaftCore/Documentation.docc/ThreeHosts.md").text
+        let text = try Article("Documentation.docc/AcrossHosts.md").text
         let yaml = try #require(text.firstMatch(of: /(?s)```yaml\n(.*?)```/)).output.1
         #expect(try load(.file(write(String(yaml)))).hints.map(\.description) == [])
     }
