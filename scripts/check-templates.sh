@@ -1,7 +1,7 @@
 #!/bin/bash
-# Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; runs the README's
-# commands; and loads the manifests of the guides. All share what is built of this package, with the traits of RAFTD.
-# RAFTD must be in a build folder of this checkout, so that the packages depend on it.
+# Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; runs the commands
+# of the guide "A daemon of your own"; and loads the manifests of the guides. All share what is built of this package,
+# with the traits of RAFTD. RAFTD must be in a build folder of this checkout, so that the packages depend on it.
 #
 # usage: scripts/check-templates.sh RAFTD --scratch-path DIRECTORY [OPTION…]    options of `swift build`; an absolute path
 set -euo pipefail
@@ -23,13 +23,14 @@ for kind in machine stored-machine storage transport sink gateway; do
     "$program" check --config "my-$kind/node.yaml"
 done
 
-echo "-- the README"
+echo "-- the guide Daemons"
 (
     rm -rf event-file
     options=("$@")
     # Uses the program and the folder that are already built.
     swift() { command swift "$@" "${options[@]}"; }
-    eval "$(sed -n '/^## Extend/,/^## /{s|^\.build-test/debug/raftd |"$raftd" |p; /^swift /p}' "$package/README.md")"
+    guide=$package/Sources/RaftDaemon/Documentation.docc/Daemons.md
+    eval "$(sed -n '/^## Start from a template/,/^## /{s|^\.build-test/debug/raftd |"$raftd" |p; /^swift /p}' "$guide")"
     "$(swift build --show-bin-path)/event-file-daemon" check --config node.yaml
 )
 

@@ -2,7 +2,7 @@ import RaftCore
 import RaftStorageLMDB
 import RaftTransportUnix
 
-// The example of `Raft.start` in the guide "Embedding".
+// The example of `Raft.start` in the guide "A node without settings".
 
 private struct Counter: StateMachine, Codable {
     func apply(_ amount: Int, at entry: EntryPosition) -> Int { amount }

@@ -13,7 +13,7 @@ extension RaftNode {
     /// cluster, it starts only when there are enough voters to accept commands (rule M14).
     ///
     /// A leader does not learn immediately that it has been replaced, so the work can briefly run on two nodes. Use the
-    /// term as a fencing token: see “Leader-only tasks” in `RunningANode.md`.
+    /// term as a fencing token: see “Leader-only tasks” in `StatusAndLeadership.md`.
     ///
     /// The service never throws. It stops only at a graceful shutdown, or when its task is cancelled.
     ///

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Rolls careless and correct releases out under load, and checks the table of the guide "Changing a state machine".
+"""Rolls careless and correct releases out under load, and checks the table of the guide "Incompatible releases".
 
 usage: check-releases.py [PATTERN]...    the rows whose names match, such as changedApply or 'uuid/new-hosts/log'; by default all
 

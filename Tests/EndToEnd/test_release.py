@@ -171,7 +171,7 @@ def test_system_journald(run, system, packaged):
 
 
 @root
-@each(["power-cut.sh", "full-disk.sh", "network.sh", "readme.sh"])
+@each(["power-cut.sh", "full-disk.sh", "network.sh", "shown-output.sh"])
 def test_system(run, system, packaged, part):
     run(system / part, packaged)
 

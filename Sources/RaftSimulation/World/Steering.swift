@@ -1,7 +1,7 @@
 /// The places where the simulator spares the cluster a fault, helps it, or switches a check off.
 ///
 /// Each could hide a fault of the node, so it must stay within what the guarantees exclude. The report counts them,
-/// and <doc:Simulating> describes each.
+/// and `Simulator.md` describes each.
 package enum Steering: String, CaseIterable, Sendable {
     // Faults that are left out.
     case lastIntactQuorum, learnerAboutToVote, changeBesideLostData, lastFounder

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Follows the section "Extend raftd" of the README, and the guide "A daemon of your own", with a real systemd.
+# Follows the section "raftd with your modules" of the guide "A daemon of your own", with a real systemd.
 #
 # A package outside the repository has a sink. Its daemon takes over a cluster of three raftd under load, by a rolling
 # restart, and raftd takes it back. No write may fail or be lost, and journald must have the fields all the time.

@@ -5,7 +5,7 @@ import RaftDaemon
 
 @testable import HTTPService
 
-// The modules of the guide "A daemon of your own". They are only compiled.
+// The modules of the guides to daemons and gateways. They are only compiled.
 
 private let storage: RaftModule =
     .storage(

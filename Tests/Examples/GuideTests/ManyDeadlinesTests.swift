@@ -52,7 +52,7 @@ struct Expiries: StateMachine, Codable {
     }
 }
 
-/// The section "Many deadlines" of the guide "Writing a state machine".
+/// The section "Many deadlines" of the guide "A large or busy state".
 @Suite("A state machine with many deadlines", .timeLimit(.minutes(2)))
 struct ManyDeadlinesTests {
     @Test("Each hold ends at its last deadline, also in a restored state (K4)", arguments: [false, true])

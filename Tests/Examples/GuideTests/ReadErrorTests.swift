@@ -2,7 +2,7 @@ import RaftCore
 import RaftTesting
 import Testing
 
-/// The section "Read" of the guide "Embedding".
+/// The section "Read" of the guide "Serving requests".
 @Suite("The errors of a read, as the guide shows them")
 struct ReadErrorTests {
     struct Tally: StateMachine, Codable {

@@ -4,7 +4,7 @@ import RaftTesting
 import TestHelpers
 import Testing
 
-/// The guide "Writing a state machine".
+/// The guides "Writing a state machine" and "A large or busy state".
 @Suite("The article about state machines")
 struct StateMachinesArticleTests {
     struct Counter: StateMachine, Codable {

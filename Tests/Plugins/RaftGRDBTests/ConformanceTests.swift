@@ -49,7 +49,7 @@ struct ConformanceTests {
         try await suite.check().requireConformance()
     }
 
-    /// The application of the guide "Embedding". `Examples/Notes` has it in a program, which a test cannot import.
+    /// The application of `Examples/Notes`, which is a program that a test cannot import.
     private struct NotesOfTheGuide: GRDBApplication {
         static func migrate(_ db: Database, to version: Int) throws {
             try db.execute(sql: "CREATE TABLE note (text TEXT NOT NULL)")

@@ -6,16 +6,16 @@ import Testing
 extension RealProcesses {
     @Suite("A node for development")
     struct DevelopmentNodeTests {
-        @Test("The three commands of the README lead to a watched key, and each start is empty", .slow)
+        @Test("The three commands of the guide lead to a watched key, and each start is empty", .slow)
         func watchedKey() async throws {
             let directory = try TemporaryDirectory()
             let environment = ["TMPDIR": directory.path]
-            let readme = contents(of: packageDirectory + "/README.md")
+            let guide = contents(of: packageDirectory + "/Documentation.docc/Commands.md")
             var started: [ChildProcess] = []
             defer { withExtendedLifetime(directory) { for process in started { process.kill() } } }
             @discardableResult
             func start(_ line: String, adding options: [String] = [], until text: String) async throws -> ChildProcess {
-                #expect(readme.contains("\n\(line) "))
+                #expect(guide.contains("\n\(line) "))
                 let words = line.split(separator: " ").map(String.init)
                 let output = "\(directory.path)/\(started.count)"
                 let arguments = try [programPath(words[0])] + Array(words.dropFirst())

@@ -5,6 +5,9 @@ import Testing
 
 @Suite("The README", .timeLimit(.minutes(2)))
 struct ReadmeTests {
+    private let embedding = "Sources/RaftCore/Documentation.docc/Embedding.md"
+    private let withoutSettings = "Sources/RaftService/Documentation.docc/WithoutSettings.md"
+
     private func text(of path: String) throws -> String {
         try String(contentsOfFile: packageDirectory + "/" + path, encoding: .utf8)
     }
@@ -33,8 +36,10 @@ struct ReadmeTests {
     func example(name: String) throws {
         var example = try text(of: "Examples/\(name)/main.swift")
         if let part = example.firstMatch(of: #/(?s)^#if \w+\n(.*?)#else/#) { example = String(part.1) }
-        let page = name == "Counter" ? "README.md" : "Sources/RaftCore/Documentation.docc/Embedding.md"
-        #expect(try text(of: page).contains("```swift\n\(example)```"))
+        let pages = name == "Counter" ? ["README.md", embedding] : [withoutSettings]
+        for page in pages {
+            #expect(try text(of: page).contains("```swift\n\(example)```"), "\(page)")
+        }
         #expect(example.split(separator: "\n").count <= 20)
     }
 
@@ -42,6 +47,7 @@ struct ReadmeTests {
     func counter() async throws {
         let first = "proposed 5: total 5, read back 5"
         #expect(try text(of: "README.md").contains("It prints `\(first)`"))
+        #expect(try text(of: embedding).contains("prints `\(first)`"))
         let output = try await runTwice("CounterExample", with: variables())
         #expect(output == "\(first)\nproposed 5: total 10, read back 10\n")
     }
@@ -58,7 +64,7 @@ struct ReadmeTests {
     func notes() async throws {
         let first = #"["hello"]"#
         let second = #"["hello", "hello"]"#
-        #expect(try text(of: "README.md").contains("SQLite NotesExample` prints `\(first)`"))
+        #expect(try text(of: withoutSettings).contains("SQLite NotesExample` prints `\(first)`"))
         #expect(try await runTwice("NotesExample") == "\(first)\n\(second)\n")
     }
     #endif

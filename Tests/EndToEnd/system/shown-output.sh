@@ -1,10 +1,11 @@
 #!/bin/bash
-# Runs the README's commands for systemd, journald and tracing, and compares their output with what it shows.
+# Runs the commands of the guide "Tracing" for systemd, journald and spans, and compares their output with what it shows.
+# Also compares the modules of raftd with their table in the guide "A daemon of your own".
 #
 # Each line below a prompt `$` must be in the output, apart from numbers, dates and spaces. An ellipsis stands for any
 # text. The whole output is printed, so that you can copy from it.
 #
-#   Tests/EndToEnd/system/readme.sh DIRECTORY-OF-PROGRAMS
+#   Tests/EndToEnd/system/shown-output.sh DIRECTORY-OF-PROGRAMS
 #
 # Needs root and systemd-nspawn. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
 set -uo pipefail
@@ -21,7 +22,7 @@ undo() { box_stop; }
 
 mask() { sed -E 's/^[A-Z][a-z]{2} [0-9]+ /DATE /; s/[0-9]+/0/g; s/ +/ /g; s/^ //'; }
 
-# shows LINE: checks that the last command has printed this line of the README.
+# shows LINE: checks that the last command has printed this line of the guide.
 shows() {
     local pattern
     pattern=$(mask <<<"$1" | sed 's/[].[*^$\\]/\\&/g; s/…/.*/g')
@@ -44,9 +45,10 @@ box_start --private-network --bind-ro="$work/files:/opt/files" ||
 use_programs "$programs"
 
 modules=$("$binaries/raftd" plugins | awk '{ print $NF }' | sort)
+daemons=$repository/Sources/RaftDaemon/Documentation.docc/Daemons.md
 # shellcheck disable=SC2016 # The backticks are Markdown.
-listed=$(sed -n '/^| module |/,/^$/p' "$repository/README.md" | cut -d '|' -f 4 | grep -o '`[a-z]*`' | tr -d '`' | sort)
-check "the README's table has the modules of raftd" diff <(echo "$modules") <(echo "$listed")
+listed=$(sed -n '/^| module |/,/^$/p' "$daemons" | cut -d '|' -f 4 | grep -o '`[a-z]*`' | tr -d '`' | sort)
+check "the guide's table has the modules of raftd" diff <(echo "$modules") <(echo "$listed")
 
 say "starting a cluster of three, which node 1 leads"
 DESTDIR=$work/files PREFIX=/usr UNIT_TYPE=notify "$repository/scripts/install-daemon.sh" "$binaries"/{raftd,raftctl}
@@ -67,8 +69,9 @@ for id in 2 1; do
 done
 check "systemd knows that" eventually leads
 
-sed -n '/^```console$/,/^```$/{/^```/!p}' "$repository/README.md" >"$work/shown"
-check "the README has such commands" test -s "$work/shown"
+# shellcheck disable=SC2016 # The backticks are Markdown.
+sed -n '/^```console$/,/^```$/{/^```/!p}' "$repository/Sources/RaftTracing/Documentation.docc/Tracing.md" >"$work/shown"
+check "the guide has such commands" test -s "$work/shown"
 while IFS= read -r line; do
     case $line in
         '$ '*) check "$line" run "${line#'$ '}" ;;
