@@ -308,7 +308,7 @@ def undo_by_guide(cluster, since, command, section, is_heavy=False):
     last, digest = cluster.digest()
     cluster.wait_for_archive(last)
     require(report_of(cluster.restore("--before", last + 1))["reached"]["digest"] == digest, otherwise="the digest differs")
-    line = cluster.follow_guide("Prepare a spare node", "Find the command", SINCE=moment(since)).splitlines()[1 if is_heavy else 0]
+    line = cluster.follow_guide("Prepare a spare node", "Find the command", SINCE=moment(since)).splitlines()[-1 if is_heavy else 0]
     require(re.fullmatch(rf"\d+  \S+Z  {command}", line), otherwise=line)
     index = line.split()[0]
     cluster.follow_guide("Prepare a spare node", "Restore the state before it", section, "Clean up", INDEX=index)
