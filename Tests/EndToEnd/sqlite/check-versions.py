@@ -29,7 +29,7 @@ def new_sqlite():
         if not path.exists():
             if not shutil.which("micromamba"):
                 sys.exit("a second SQLite is missing: set NEW_SQLITE to a libsqlite3.so.0 with the options of "
-                         "Plugins/SQLite/README.md, or install micromamba, which then gets one from conda-forge")
+                         "scripts/sqlite/build-library.sh, or install micromamba, which then gets one from conda-forge")
             subprocess.run(["micromamba", "create", "-q", "-y", "-p", folder, "-c", "conda-forge", "libsqlite"],
                            check=True, stdout=sys.stderr)
     import ctypes
