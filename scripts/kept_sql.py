@@ -71,7 +71,7 @@ LIMITS: dict[str, Limit] = {
     "definitions": (tables, 63),
     "steps beside a definition": (lambda count: f"CREATE VIEW v{count} AS SELECT 1; {counting(count)}", 14_473),
     "result bytes": (lambda size: f"SELECT zeroblob({size})", 262_080),
-    "result bytes, heavy": (lambda size: f"{'SELECT zeroblob(4000000);' * 4} SELECT zeroblob({size})", 776_927),
+    "result bytes, heavy": (lambda size: f"{'SELECT zeroblob(4000000);' * 4} SELECT zeroblob({size})", 776_956),
     "result count": (lambda count: "DELETE FROM parent WHERE 0;" * count, 16_383),
     "returned rows": (lambda count: f"{rows(count)} RETURNING value, zeroblob(600)", 425),
     "value bytes": (lambda size: f"SELECT length(zeroblob({size}))", 4 << 20),
