@@ -184,8 +184,8 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     /// Returns a heavy command with 16 times the budget of rows and bytes.
     ///
-    /// - Returns: Nil if it rewrites tables or indexes, or has more inserts and definitions than that budget admits. Every
-    ///   member would log and run it in vain.
+    /// - Returns: Nil if it rewrites tables or indexes, or has more inserts and definitions than that budget admits.
+    ///   Every member would log and run it in vain.
     public static func enlargingBudget(of command: SQLBatch) -> SQLBatch? {
         var entries = CommandBudget().enlarged.entries
         func mayFit(_ verb: String) -> Bool {

@@ -47,10 +47,10 @@ struct CommandBudget {
 
     /// Subtracts a change of the schema before it runs. Returns false if the budget is exceeded.
     ///
-    /// SQLite reports no rows for it, so the small budget admits only a mere definition. But a draft must parse the whole
-    /// schema again, which costs many times as much as dropping or indexing a small table. So the large budget admits a
-    /// drop, which counts as deleting all rows of its table. It admits a new index only if the table is empty, because
-    /// the size of its entries is unknown.
+    /// SQLite reports no rows for it, so the small budget admits only a mere definition. But a draft must parse the
+    /// whole schema again, which costs many times as much as dropping or indexing a small table. So the large budget
+    /// admits a drop, which counts as deleting all rows of its table. It admits a new index only if the table is empty,
+    /// because the size of its entries is unknown.
     mutating func admitsSchemaChange(
         _ found: StatementRules.Findings, under version: SQLVersion, on connection: RawConnection
     ) throws -> Bool {

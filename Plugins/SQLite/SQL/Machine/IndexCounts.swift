@@ -27,8 +27,8 @@ struct IndexCounts {
         // The column number of an expression is -2. A virtual generated column is not a part of the stored row.
         let sql = """
             SELECT m.tbl_name, coalesce(m.sql, ''), count(*) - count(DISTINCT c.cid), min(c.cid) = -2,
-                max(EXISTS (SELECT 1 FROM pragma_table_xinfo(m.tbl_name) v WHERE v.hidden = 2 AND c.cid IN (v.cid, -2))),
-                m.rowid
+                max(EXISTS (SELECT 1 FROM pragma_table_xinfo(m.tbl_name) v
+                    WHERE v.hidden = 2 AND c.cid IN (v.cid, -2))), m.rowid
             FROM sqlite_master m, pragma_index_info(m.name) c
             WHERE m.rowid BETWEEN ?2 AND ?3 AND m.type = 'index' AND ?1 IN ('', m.tbl_name) GROUP BY m.name
             """

@@ -174,7 +174,7 @@ extension ByteWriter {
         write(number: UInt64(bitPattern: signed << 1 ^ signed >> 63), after: kind)
     }
 
-    /// Writes the kind of a value, if there is one, and a number. It appends them at once, which costs as much as a byte.
+    /// Writes the kind of a value, if there is one, and a number. One append costs as much as that of a byte.
     private mutating func write(number: UInt64, after kind: UInt8? = nil) {
         withUnsafeTemporaryAllocation(byteCount: 11, alignment: 1) { bytes in
             bytes[0] = kind ?? 0

@@ -13,7 +13,7 @@ struct ResultMeter {
     /// The bytes that count so far.
     private(set) var total = 0
 
-    /// - Parameter isInTransaction: Whether the call belongs to an interactive transaction, whose rows no session keeps.
+    /// - Parameter isInTransaction: Whether the call belongs to a transaction, whose rows no session keeps.
     init(
         _ limits: SQLConnection.Limits, rules: StatementRules, isInTransaction: Bool = false, hasBudget: Bool = false,
         hasCursor: Bool = false

@@ -1,5 +1,5 @@
 #if SQLite
-/// What one connection has derived from its schema.
+/// The compiled statements of one connection, and the facts that it has derived from its schema.
 ///
 /// Members restart, undo commands and complete batches at different times. So each part must equal what a new
 /// connection would derive, or an outcome would depend on the history of its member.
@@ -20,7 +20,7 @@ final class SchemaCache {
     /// The version of the schema at the last ``refresh()``.
     private var version: Int64?
     private var indexes = IndexCounts()
-    /// The row of `sqlite_master` after which `indexes` lacks new ones; nil if it is up to date, and 0 if it is invalid.
+    /// The row of `sqlite_master` after which `indexes` lacks new ones; nil if it lacks none, and 0 if it is invalid.
     private var lastKnownRow: Int64? = 0
     /// The rows of the indexes that were taken out of `indexes`, because their table was altered.
     private var alteredRows: [Int64] = []
