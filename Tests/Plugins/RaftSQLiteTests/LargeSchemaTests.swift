@@ -129,6 +129,39 @@ struct LargeSchemaTests {
         }
     }
 
+    @Test(
+        "A view that names a dropped index fails as it does after a restart (C21)",
+        arguments: [(version: 1, commits: true), (2, true), (2, false)])
+    func droppedIndexOfView(version: Int, commits: Bool) throws {
+        let bench = try Bench(
+            """
+            CREATE TABLE t (a, b); CREATE INDEX i ON t (a); CREATE VIEW v AS SELECT a, b FROM t INDEXED BY i;
+            CREATE TRIGGER g INSTEAD OF INSERT ON v BEGIN INSERT INTO t VALUES (new.a, new.b); END
+            """)
+        bench.version = version
+        let insert = "INSERT INTO v VALUES (1, 2)"
+        try bench.execute(SQLStatement(insert))
+        if commits {
+            try bench.execute("DROP INDEX i")
+        }
+        #expect(try bench.reason(commits ? insert : "DROP INDEX i; \(insert)").contains("no such index: i"))
+    }
+
+    @Test("The action of a foreign key uses the columns of a parent that was created again (C21)", arguments: [1, 2])
+    func droppedParent(version: Int) throws {
+        let bench = try Bench(
+            #"CREATE TABLE "p""" (id INTEGER PRIMARY KEY, x); CREATE TABLE c (r REFERENCES [P"] ON DELETE CASCADE)"#)
+        bench.version = version
+        for sql in [
+            #"INSERT INTO [p"] VALUES (1, 1); DELETE FROM [p"]"#,
+            #"DROP TABLE [p"]; CREATE TABLE [p"] (x INTEGER PRIMARY KEY, id)"#,
+            #"INSERT INTO [p"] VALUES (1, 2), (2, 1); INSERT INTO c VALUES (1), (2); DELETE FROM [p"] WHERE x = 1"#,
+        ] {
+            try bench.execute(SQLStatement(sql))
+        }
+        #expect(try bench.rows("SELECT r FROM c") == [[2]])
+    }
+
     @Test("A script with more definitions than the large budget admits does not try it", arguments: [1024, 1025])
     func tooManyDefinitions(count: Int) {
         let script = SQLBatch([SQLStatement(String(repeating: "DROP TABLE IF EXISTS t;", count: count))])

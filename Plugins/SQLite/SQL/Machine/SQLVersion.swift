@@ -27,5 +27,8 @@ struct SQLVersion: Equatable {
     /// Whether the large budget admits the drop of a small table or index, and a new index on an empty table. Otherwise
     /// they need a draft.
     var budgetsSmallTables: Bool { number >= 2 }
+    /// Whether SQLite reloads the schema at once after a drop that it does not follow. Otherwise it does so after each
+    /// commit that has changed the schema.
+    var reloadsAfterDrops: Bool { number >= 2 }
 }
 #endif

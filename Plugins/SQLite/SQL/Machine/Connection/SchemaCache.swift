@@ -15,7 +15,7 @@ final class SchemaCache {
     private(set) var hasChanged = false
     private let connection: RawConnection
     private var knowsVirtualTables = false
-    /// Whether a change may have been undone in the open transaction, so that SQLite must reload the schema after it.
+    /// Whether SQLite must reload the schema after the open transaction, as when a change may have been undone in it.
     private var needsReload = false
     /// The version of the schema at the last ``refresh()``.
     private var version: Int64?
@@ -60,7 +60,10 @@ final class SchemaCache {
     // MARK: Changes on this connection
 
     /// Records that a statement is about to change the schema or the statistics.
-    func willChange() { hasChanged = true }
+    func willChange(under version: SQLVersion) {
+        hasChanged = true
+        needsReload = needsReload || !version.reloadsAfterDrops
+    }
 
     /// Follows a change that has succeeded.
     /// - Parameter lastRow: The last row of `sqlite_master` before the change. New objects come after it.

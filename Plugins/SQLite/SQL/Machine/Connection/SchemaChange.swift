@@ -43,6 +43,26 @@ struct SchemaChange {
         return try steps + checkExpansion(summary: &summary)
     }
 
+    /// Returns whether SQLite may still use what it has derived from a dropped object, unlike after a restart.
+    ///
+    /// A view keeps its columns after the drop of an index that it names with `INDEXED BY`. In SQLite 3.37, the action
+    /// of a foreign key keeps the columns of a dropped parent.
+    func leavesStaleObjects() throws -> Bool {
+        if let table = found.droppedTable {
+            // The search spares most tables the pragma. A definition has this part of the name however it is quoted.
+            let part = String(table.unicodeScalars.prefix { !"\"'`".unicodeScalars.contains($0) })
+            let children = """
+                SELECT 1 FROM sqlite_master m WHERE type = 'table' AND instr(lower(sql), lower(?2)) AND EXISTS
+                    (SELECT 1 FROM pragma_foreign_key_list(m.name) WHERE "table" = ?1 COLLATE NOCASE
+                    AND (on_update, on_delete) <> ('NO ACTION', 'NO ACTION')) LIMIT 1
+                """
+            return try !connection.texts(children, table, part).isEmpty
+        }
+        guard found.indexedTable != nil, found.createdTable == nil, found.builtIndexes.isEmpty else { return false }
+        return try connection.run("SELECT 1 FROM sqlite_master WHERE type = 'view' AND instr(lower(sql), 'indexed')")
+            != 0
+    }
+
     /// Returns the steps that count for parsing the whole schema: one for each byte.
     static func stepsOfParsing(on connection: RawConnection) throws -> Int {
         Int(try connection.run("SELECT sum(length(sql)) FROM sqlite_master"))

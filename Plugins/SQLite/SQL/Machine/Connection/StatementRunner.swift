@@ -267,7 +267,7 @@ final class StatementRunner {
             }
             work.budget = budget
         }
-        schema.willChange()
+        schema.willChange(under: version)
         // `ANALYZE` visits the tables in an order that depends on the history of the connection.
         if found.isAnalyze {
             try reloadStatistics()
@@ -320,6 +320,8 @@ final class StatementRunner {
                 } else {
                     try Statistics.prune(on: connection)
                 }
+                try reloadStatistics()
+            } else if version.reloadsAfterDrops, try change.leavesStaleObjects() {
                 try reloadStatistics()
             }
             try refuse(work.count(steps: steps))
