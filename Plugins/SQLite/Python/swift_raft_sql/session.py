@@ -268,7 +268,8 @@ class Session:
         converters = [converter for _, converter in columns]
         rows = _decode_rows(result["rows"])
         if any(converters):
-            rows = (tuple(map(_convert, row, converters)) for row in rows)
+            # Unlike a generator, a map continues with the next row after a converter has raised.
+            rows = map(lambda row: tuple(map(_convert, row, converters)), rows)
         if isinstance(result["rows"], list):
             rows = list(rows)
         row_id = result.get("last_insert_rowid")

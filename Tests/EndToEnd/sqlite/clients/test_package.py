@@ -147,6 +147,16 @@ def test_a_connection_works_while_a_cursor_is_half_read(stored, mode):
     assert stored() == [1]
 
 
+def test_the_rows_after_a_failed_conversion_can_be_fetched():
+    sqlite3.register_converter("inverse", lambda data: 1 / (int(data) - 2))
+    connection = driver.connect(URLS[0], detect_types=sqlite3.PARSE_COLNAMES)
+    cursor = connection.execute(series(300, 'i AS "i [inverse]", hex(zeroblob(5000))'))
+    assert cursor.fetchone()[0] == -1
+    with pytest.raises(ZeroDivisionError):
+        cursor.fetchone()
+    assert len(cursor.fetchall()) == 298
+
+
 def test_an_error_after_many_rows_is_raised_and_the_transaction_continues(stored):
     with driver.connect(URLS[0]) as connection:
         connection.execute(INSERT, [1])
