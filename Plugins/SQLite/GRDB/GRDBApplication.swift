@@ -19,7 +19,7 @@ public import Foundation
 /// ```
 ///
 /// Every node runs each command on its own database, so the result must depend only on the command, the entry and
-/// the database. Keep no state elsewhere. The plugin's README lists what the code must not do.
+/// the database. Keep no state elsewhere. `StateInADatabase.md` lists what the code must not do.
 public protocol GRDBApplication: Sendable {
     /// The type of a change that clients propose.
     associatedtype Command: Codable & Sendable

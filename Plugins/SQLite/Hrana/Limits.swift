@@ -2,7 +2,7 @@
 import NIOCore
 import Synchronization
 
-/// The bounds on what clients can make the gateway hold. The plugin's README explains what happens at each.
+/// The bounds on what clients can make the gateway hold. `Limits.md` explains what happens at each.
 struct Limits: Sendable {
     /// The size of the body of a request. A command of 4 MiB fits, also in Base64.
     var requestBytes = 8 << 20
