@@ -339,7 +339,7 @@ def fetch(system: SQL, size: int) -> None:
 
 
 def execute_many(system: SQL, size: int) -> None:
-    rows = [(*row[:3], "") for row in sales(size)]  # Without notes, so that the transaction fits in one command.
+    rows = list(sales(size))
     with contextlib.closing(system.connect()) as connection, inserting(system, size):
         connection.executemany(INSERT, rows)
         connection.commit()

@@ -47,6 +47,29 @@ struct SQLFormatTests {
         }
     }
 
+    @Test(
+        "Only a transaction with a key stores a short repeated text once, and its size is known in advance (L13)",
+        arguments: [(size: 1024, hasKey: true, copies: 2), (1025, true, 4), (1024, false, 4)])
+    func repeatedText(size: Int, hasKey: Bool, copies: Int) throws {
+        let text = String(repeating: "x", count: size)
+        let statements = [text, text, text, "\u{E9}", "e\u{301}", text].map { SQLStatement($0, Self.values) }
+        let inputs = SQLTransaction.Inputs(time: 300, seed: 1, lastRowID: 2, changes: 3)
+        var transaction = SQLTransaction(base: 0, inputs: statements.map { _ in inputs })
+        transaction.key = hasKey ? .random() : nil
+        var command = SQLBatch(statements, time: 0)
+        command.draft = .transaction(transaction)
+        var bytes: [UInt8] = []
+        SQLiteMachine.encodeCommand(command, into: &bytes)
+        #expect(bytes.count / size == copies)
+        let decoded = try bytes.withUnsafeBytes(SQLiteMachine.decodeCommand)
+        #expect(decoded == command)
+        #expect(decoded.statements.map(\.sql.utf8.count) == [size, size, size, 2, 3, size])
+        let sizes = zip(statements, [""] + statements.map(\.sql)).map {
+            transaction.encodedBytes(of: $0, with: inputs, after: $1)
+        }
+        #expect(bytes.count == sizes.reduce(hasKey ? 44 : 12, +))
+    }
+
     @Test("Results survive their codec, with the extreme numbers")
     func results() throws {
         var typed = SQLResult(columns: ["a", "b"])

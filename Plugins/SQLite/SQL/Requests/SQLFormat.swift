@@ -9,7 +9,7 @@ import RaftCore
 /// |---|---|
 /// | command | 1, the time, a list of statements |
 /// | transaction | 2, `base`, the digest (8 bytes), foreign keys, a list of statements, the inputs of each |
-/// | transaction with a key | 4, the key (32 bytes), and the rest as for 2 |
+/// | transaction with a key | 4, the key (32 bytes), and the rest as for 2; an empty text repeats the one before |
 /// | foreign keys | 0 (not set); 1 (off); 2 (on) |
 /// | inputs | the time, the seed (8 bytes), the last row id, the changes, 1 if foreign keys are deferred or 0 |
 /// | other command | 3, the time, a list of statements, the connection, the draft |
@@ -25,6 +25,10 @@ import RaftCore
 /// | columns | a list of names; unless it is empty, a list of declared types, with an empty text for none |
 /// | value | 0 (NULL); 1 and a signed number; 2 and 8 bytes, little-endian; 3 and a text; 4 and bytes |
 enum SQLFormat {
+    /// The size of the longest text that a transaction stores only once for consecutive statements, as `executemany`
+    /// makes them. It bounds the text that a command can expand to.
+    static let longestRepeatedText = 1024
+
     /// Appends what `body` writes to `bytes`.
     static func append(to bytes: inout [UInt8], _ body: (inout ByteWriter) -> Void) {
         var writer = ByteWriter(appendingTo: consume bytes)
@@ -59,6 +63,22 @@ extension SQLStatement {
         var bytes: [UInt8] = []
         SQLFormat.append(to: &bytes) { $0.write([self]) }
         return bytes.count
+    }
+}
+
+extension SQLTransaction {
+    /// Returns the bytes that a statement adds to the command, after one with the text `previous`.
+    func encodedBytes(of statement: SQLStatement, with inputs: Inputs, after previous: String) -> Int {
+        var writer = ByteWriter(capacity: 256)
+        writer.write(statement, omittingText: omitsText(of: statement, after: previous))
+        writer.write(inputs)
+        return writer.bytes.count
+    }
+
+    /// Members of release 0.1.0 read only transactions without a key, and need each text.
+    fileprivate func omitsText(of statement: SQLStatement, after previous: String) -> Bool {
+        var text = statement.sql
+        return key != nil && text.withUTF8 { $0.count <= SQLFormat.longestRepeatedText && previous.hasBytes($0) }
     }
 }
 
@@ -100,28 +120,37 @@ extension ByteWriter {
         write(signed: transaction.base)
         write(transaction.digest.value)
         write(foreignKeys: transaction.foreignKeys)
-        write(statements)
-        for inputs in transaction.inputs {
-            write(signed: inputs.time)
-            write(inputs.seed)
-            write(signed: inputs.lastRowID)
-            write(signed: inputs.changes)
-            write(flag: inputs.defersForeignKeys)
+        write(count: statements.count)
+        var previous = ""
+        for statement in statements {
+            write(statement, omittingText: transaction.omitsText(of: statement, after: previous))
+            previous = statement.sql
         }
+        for inputs in transaction.inputs { write(inputs) }
+    }
+
+    fileprivate mutating func write(_ inputs: SQLTransaction.Inputs) {
+        write(signed: inputs.time)
+        write(inputs.seed)
+        write(signed: inputs.lastRowID)
+        write(signed: inputs.changes)
+        write(flag: inputs.defersForeignKeys)
     }
 
     mutating func write(_ statements: [SQLStatement]) {
         write(count: statements.count)
-        for statement in statements {
-            write(text: statement.sql)
-            write(count: statement.parameters.count)
-            for value in statement.parameters { write(value) }
-            write(count: statement.named.count)
-            guard !statement.named.isEmpty else { continue }
-            for (name, value) in statement.named.sorted(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
-                write(text: name)
-                write(value)
-            }
+        for statement in statements { write(statement, omittingText: false) }
+    }
+
+    fileprivate mutating func write(_ statement: SQLStatement, omittingText: Bool) {
+        write(text: omittingText ? "" : statement.sql)
+        write(count: statement.parameters.count)
+        for value in statement.parameters { write(value) }
+        write(count: statement.named.count)
+        guard !statement.named.isEmpty else { return }
+        for (name, value) in statement.named.sorted(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
+            write(text: name)
+            write(value)
         }
     }
 
@@ -232,7 +261,7 @@ extension ByteReader {
         var transaction = SQLTransaction(base: try readSigned(), digest: ResultDigest(value: try read()))
         transaction.key = key
         transaction.foreignKeys = try readForeignKeys()
-        var command = SQLBatch(try readStatements(skippingValues: skippingValues), time: 0)
+        var command = SQLBatch(try readStatements(skippingValues: skippingValues, repeats: key != nil), time: 0)
         transaction.inputs = try command.statements.map { _ in
             SQLTransaction.Inputs(
                 time: try readSigned(), seed: try read(), lastRowID: try readSigned(), changes: try readSigned(),
@@ -254,11 +283,15 @@ extension ByteReader {
         return value == 1
     }
 
-    mutating func readStatements(skippingValues: Bool = false) throws -> [SQLStatement] {
+    /// - Parameter repeats: Whether an empty text stands for the one before.
+    mutating func readStatements(skippingValues: Bool = false, repeats: Bool = false) throws -> [SQLStatement] {
         // The statements of an import have one text, and share its memory.
         var previous = ""
         return try readList { reader in
-            previous = try reader.readText(reusing: previous)
+            let text = try reader.readText(reusing: previous)
+            if !repeats || !text.isEmpty || previous.utf8.count > SQLFormat.longestRepeatedText {
+                previous = text
+            }
             var statement = SQLStatement(previous)
             if skippingValues {
                 for _ in 0..<(try reader.readCount()) { try reader.skipValue() }

@@ -13,6 +13,9 @@ import Synchronization
 final class Draft: @unchecked Sendable {
     /// The writes of one interactive transaction so far. The draft is only a cache of them.
     struct Writes {
+        /// A bound for the size of a command without its statements and their inputs.
+        private static let headerBytes = 64
+
         let id = UInt64.random(in: 0 ... .max)
         private(set) var statements: [SQLStatement] = []
         private(set) var transaction: SQLTransaction
@@ -38,13 +41,16 @@ final class Draft: @unchecked Sendable {
         }
 
         /// Returns an upper bound of the size of the command with one more statement.
-        func bytes(with statement: SQLStatement) -> Int { (history.last?.bytes ?? 64) + statement.encodedBytes + 40 }
+        func bytes(with statement: SQLStatement, _ inputs: SQLTransaction.Inputs) -> Int {
+            let before = history.last?.bytes ?? Self.headerBytes
+            return before + transaction.encodedBytes(of: statement, with: inputs, after: statements.last?.sql ?? "")
+        }
 
         fileprivate mutating func append(
             _ statement: SQLStatement, with inputs: SQLTransaction.Inputs, result: SQLResult
         ) {
             transaction.digest.add(result)
-            history.append((transaction.digest, bytes(with: statement)))
+            history.append((transaction.digest, bytes(with: statement, inputs)))
             statements.append(statement)
             transaction.inputs.append(inputs)
         }
@@ -110,6 +116,10 @@ final class Draft: @unchecked Sendable {
         func rewind(to writes: Writes) throws -> Bool {
             let target = writes.statements.count
             guard target < count else { return true }
+            return try WriteMeter.$current.withValue(meter) { try rewind(to: target, of: writes) }
+        }
+
+        private func rewind(to target: Int, of writes: Writes) throws -> Bool {
             // The meter cannot subtract undone writes, which must not use up the quota.
             guard meter.peak <= writes.availableBytes / 4 else { return false }
             while let last = marks.last, last.count > target {
@@ -362,9 +372,7 @@ final class Draft: @unchecked Sendable {
     /// Runs `body` in the state after `writes`.
     private func use<Value>(_ writes: Writes, _ body: (Open) throws -> Value) throws -> Value {
         try use(writes.availableBytes) { open in
-            let isCurrent = try WriteMeter.$current.withValue(open.meter) {
-                try open.writes == writes.id && open.writer.isInTransaction && open.rewind(to: writes)
-            }
+            let isCurrent = try open.writes == writes.id && open.writer.isInTransaction && open.rewind(to: writes)
             if !isCurrent {
                 try replay(writes, on: open)
             }

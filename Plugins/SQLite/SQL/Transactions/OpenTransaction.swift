@@ -125,11 +125,11 @@ actor OpenTransaction {
         try await perform {
             guard !isReadOnly else { throw SQLError(.notAllowed, "a READONLY transaction must not write") }
             let lock = try await acquireLock()
-            guard writes.withLock({ $0.bytes(with: statement) }) <= lock.maximumCommandBytes else {
+            let inputs = SQLTransaction.Inputs(state)
+            guard writes.withLock({ $0.bytes(with: statement, inputs) }) <= lock.maximumCommandBytes else {
                 let limit = "raft.maximumCommandBytes (\(lock.maximumCommandBytes) bytes)"
                 throw SQLError(.limit, "the writes of a transaction must fit in \(limit): commit more often")
             }
-            let inputs = SQLTransaction.Inputs(state)
             let (result, limitFactor) = try await holding(lock) { [machine] writes in
                 try machine.draft.write(statement, with: inputs, to: &writes)
             }
