@@ -1,8 +1,9 @@
 #if SQLite
 import Foundation
 import RaftCore
-import RaftSQLite
 import Testing
+
+@testable import RaftSQLite
 
 @Suite("The formats of the state machine sql")
 struct SQLFormatTests {
