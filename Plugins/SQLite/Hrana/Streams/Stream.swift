@@ -161,13 +161,22 @@ struct Stream {
         var rest = script[...]
         while let first = rest.first {
             var part = rest.prefix(1)
-            if ReplicatedConnection.effect(of: first) == .begin {
+            if await !connection.isAutocommit || ReplicatedConnection.effect(of: first) == .begin {
                 let end = rest.firstIndex { ReplicatedConnection.effect(of: $0) == .commit }
                 part = end.map { rest[...$0] } ?? rest
             }
             rest = rest.dropFirst(part.count)
             if part.count > 1, await mayBeginWriting, try await commit(script: Array(part)) { continue }
-            for sql in part {
+            _ = try await execute(SQLStatement(first))
+            try await run(oneByOne: part.dropFirst())
+        }
+    }
+
+    /// Runs statements until one fails. Within a transaction, that takes no switch of threads for each.
+    private mutating func run(oneByOne script: ArraySlice<String>) async throws(HranaError) {
+        guard !script.isEmpty else { return }
+        try await withTaskExecutorPreference(connection.transactionExecutor) { () async throws(HranaError) in
+            for sql in script {
                 _ = try await execute(SQLStatement(sql))
             }
         }
