@@ -82,8 +82,8 @@ final class OpenCursors: Sendable {
 
     static let missing = SQLError(
         .aborted,
-        "the cursor is closed: its reader has stalled for a minute or has moved to another member, or its node has "
-            + "restarted or is low on disk space; run the query again")
+        "the cursor is closed: its reader has moved to another member, as after a change of leader, or has stalled for "
+            + "a minute, or its node has restarted or is low on disk space; run the query again")
 
     // MARK: Closing
 
