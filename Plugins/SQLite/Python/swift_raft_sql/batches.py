@@ -1,18 +1,20 @@
 """The division of the rows of `executemany` into requests."""
-import json
 from collections.abc import Iterable, Iterator
 from time import monotonic
+from typing import Any
 
-# Far below the limits of a request, also of one that a follower relays. Larger requests would save little.
+# Far below the limits of a request, also of one that a follower relays, and if JSON escapes each byte with six.
+# Larger requests would save little.
 _BYTES = 256 << 10
 # Far below the timeouts of a request and of an idle transaction, which a slow statement or iterator could exceed.
 _SECONDS = 1
 # One quick batch says little about the next rows, so it raises their number by at most this factor.
 _GROWTH = 32
+# The JSON around the SQL of a step, and around each of its values.
+_STEP_BYTES = 120
+_VALUE_BYTES = 32
 
-_ENCODER = json.JSONEncoder(ensure_ascii=False)
-
-Step = dict[str, object]
+Step = dict[str, Any]
 
 
 class _Batch:
@@ -32,6 +34,17 @@ class _Batch:
         return _Batch(limit=int(len(self.steps) * _SECONDS / seconds))
 
 
+def _estimate_bytes(statement: dict[str, Any]) -> int:
+    """Returns the size of a step without JSON's escapes, or raises if a text has no UTF-8.
+
+    To encode each step for this would take a fifth of the time of `executemany`.
+    """
+    texts = [statement["sql"], *(named["name"] for named in statement["named_args"])]
+    values = [*statement["args"], *(named["value"] for named in statement["named_args"])]
+    texts += [str(value.get("value") or value.get("base64")) for value in values]
+    return _STEP_BYTES + _VALUE_BYTES * len(values) + len("".join(texts).encode())
+
+
 def split(steps: Iterable[Step]) -> Iterator[list[Step]]:
     """Yields batches of steps, of which the first has one. The caller runs each before it asks for the next.
 
@@ -40,7 +53,7 @@ def split(steps: Iterable[Step]) -> Iterator[list[Step]]:
     batch = _Batch(limit=1)
     try:
         for step in steps:
-            size = len(_ENCODER.encode(step).encode())
+            size = _estimate_bytes(step["stmt"])
             if batch.steps and batch.bytes + size > _BYTES:
                 yield batch.steps
                 batch = batch.make_next()

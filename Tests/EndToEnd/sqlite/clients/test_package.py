@@ -266,7 +266,7 @@ def test_a_batch_of_executemany_takes_about_a_second(clock, slow_part):
     def steps():
         while True:
             clock[0] += 0.25 * (slow_part == "iterator")
-            yield {}
+            yield {"stmt": {"sql": INSERT, "args": [], "named_args": []}}
     sizes = []
     for batch in itertools.islice(driver.batches.split(steps()), 4):
         clock[0] += 0.25 * len(batch) * (slow_part == "statement")
@@ -278,7 +278,7 @@ def test_executemany_sends_its_rows_when_the_iterator_slows_down(clock):
     def steps():
         for number in range(6):
             clock[0] += 2 * (number >= 3)
-            yield {}
+            yield {"stmt": {"sql": INSERT, "args": [], "named_args": []}}
     assert [len(batch) for batch in driver.batches.split(steps())] == [1, 3, 1, 1]
 
 
