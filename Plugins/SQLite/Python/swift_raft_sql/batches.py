@@ -11,7 +11,7 @@ _SECONDS = 1
 # One quick batch says little about the next rows, so it raises their number by at most this factor.
 _GROWTH = 32
 # The JSON around the SQL of a step, and around each of its values.
-_STEP_BYTES = 120
+_STEP_BYTES = 72
 _VALUE_BYTES = 32
 
 Step = dict[str, Any]
