@@ -220,7 +220,8 @@ build-tools:
 bench: TABLE := standard
 bench: BUILT = $(or $(BINARIES),.build/release)
 bench: PEER = .build/measure-etcd-raft
-bench: PRODUCTS = $(if $(filter standard,$(TABLE)),,raftd) $(if $(filter width round-trips,$(TABLE)),raftctl,raft-bench)
+bench: PRODUCTS = $(if $(filter standard,$(TABLE)),,raftd) $(if $(filter width round-trips,$(TABLE)),raftctl) \
+	$(if $(filter round-trips,$(TABLE)),,raft-bench)
 bench: TRAITS = $(if $(filter standard durable,$(TABLE)),,--traits default$(comma)Etcd$(comma)SQLite)
 bench: deps ## Speed: measure throughput and latency; TABLE=NAME chooses another table
 	@for program in $(if $(BINARIES),,$(PRODUCTS)); do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done

@@ -17,7 +17,7 @@
 #
 #   RUNS       the number of runs for each median; by default 3
 #   BINARIES   the directory of optimised raftd, raftctl and raft-bench of this commit, with the traits Etcd and SQLite;
-#              by default they are built. Only embedded and modules need raft-bench
+#              by default they are built. Only embedded, modules and width need raft-bench
 set -euo pipefail
 all='embedded|modules|comparison|tradeoffs|steady|round-trips|width'
 usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [$all]..." >&2; exit 64; }

@@ -7,7 +7,8 @@ Prints a table in Markdown, by default with all rows. A row that fails shows its
 Each run has a new server with one member, and its files in TMPDIR. The CPU time is that of the server, and of the
 command-line program or the driver if the row has one. It installs etcd, sqlite3 and the driver if they are missing.
 
-  BINARIES   the directory of optimised raftd and raftctl, with the traits Etcd and SQLite; by default .build/release
+  BINARIES   the directory of optimised raftd, raftctl and raft-bench, with the traits Etcd and SQLite;
+             by default .build/release
   RUNS       the number of runs for each median; by default 3
   PORT       the servers listen on loopback, on free ports above this one; by default 27500
 """
@@ -38,6 +39,7 @@ from lib.cluster import ROOT, Cluster, binaries, free_addresses, wait_until
 BINARIES = binaries(".build/release")
 ADDRESSES = free_addresses(27500)
 TIMEOUT = 120  # For one request or command, in seconds.
+KEY_PREFIX = b"/registry/pods/"
 Statement = tuple[str, Sequence[int | str]]
 
 
@@ -154,6 +156,10 @@ class KeyValue(System):
     def start(self, node: int) -> None:
         self.start_raftd("keyvalue", "etcd")
 
+    def list_by_revision(self) -> int:
+        """Reads all keys and values through the system's own client, and returns their number."""
+        return self.count_lines(BINARIES / "raft-bench", f"--list-by-revision=unix:{self.client_socket(1)}")
+
 
 class Etcd(KeyValue):
     name = "etcd"
@@ -163,6 +169,12 @@ class Etcd(KeyValue):
         urls = [f"--listen-client-urls={clients}", f"--advertise-client-urls={clients}", f"--listen-peer-urls={peers}"]
         self.launch(node, [etcd_program(), f"--data-dir={self.directory}/1", "--log-level=error", *urls])
         self.wait_until_healthy()
+
+    def list_by_revision(self) -> int:
+        options = [f"--endpoints={self.address}", f"--command-timeout={TIMEOUT}s", "--prefix", "--sort-by=MODIFY"]
+        # A value may have any number of line breaks, so the keys are counted.
+        self.count_lines(Path(etcd_program()).with_name("etcdctl"), "get", "", *options)
+        return (self.directory / "output").read_bytes().count(KEY_PREFIX)
 
 
 class SQL(System):
@@ -351,10 +363,10 @@ def batch(system: SQL, size: int) -> None:
         system.batch(statements)
 
 
-def script(system: SQL, size: int) -> None:
+def script(system: SQL, size: int, query: str = "") -> None:
     text = "".join(f"INSERT INTO sale VALUES {row};\n" for row in sales(size))
     with inserting(system, size):
-        system.script(f"BEGIN;\n{text}COMMIT;")
+        system.script(f"BEGIN;\n{text}{query}COMMIT;")
 
 
 def returning(system: SQL, size: int) -> None:
@@ -400,15 +412,25 @@ def transactions(system: SQL, size: int) -> None:
             system.transaction([f"{SELECT} WHERE id = 0", f"INSERT INTO sale VALUES {row}"])
 
 
-def hash_keys(system: KeyValue, size: int) -> None:
+def put_keys(system: KeyValue, size: int) -> None:
     generator = random.Random(1)
-    pairs = [(b"/registry/pods/%016x" % generator.getrandbits(64), generator.randbytes(512)) for _ in range(size)]
+    pairs = [(KEY_PREFIX + b"%016x" % generator.getrandbits(64), generator.randbytes(512)) for _ in range(size)]
     puts = [{"key": base64.b64encode(key).decode(), "value": base64.b64encode(value).decode()} for key, value in pairs]
     puts += puts[: size // 4]  # These keys also have a history.
     for first in range(0, len(puts), 100):
         system.post("/v3/kv/txn", {"success": [{"request_put": put} for put in puts[first : first + 100]]}).read()
+
+
+def hash_keys(system: KeyValue, size: int) -> None:
+    put_keys(system, size)
     with system.measured():
         system.post("/v3/maintenance/hashkv", {}).read()
+
+
+def sort_keys(system: KeyValue, size: int) -> None:
+    put_keys(system, size)
+    with system.measured():
+        expect(system.list_by_revision(), size)
 
 
 class Row(NamedTuple):
@@ -426,6 +448,7 @@ ROWS = {
     "executemany": Row("rows by `executemany`", 3_000, execute_many),
     "batch": Row("`INSERT`s in a batch", 2_000, batch),
     "script": Row("`INSERT`s in a script", 2_000, script),
+    "script-query": Row("`INSERT`s and a query in a script", 2_000, functools.partial(script, query="SELECT 1;")),
     "returning": Row("rows with `RETURNING *`", 2_000, returning),
     "duplicates": Row("`INSERT`s with duplicates, beside FTS5", 1_500, duplicates),
     "create": Row("tables with an index, one by one", 50, create),
@@ -433,6 +456,7 @@ ROWS = {
     "triggers": Row("tables, and duplicates with an FTS5 trigger", 50, triggers),
     "transactions": Row("tables and FTS5, beside 100 transactions", 50, transactions),
     "hashkv": Row("keys in `HashKV`", 20_000, hash_keys, (KeyValue, Etcd)),
+    "sorted": Row("keys by revision, through `RaftClient`", 20_000, sort_keys, (KeyValue, Etcd)),
 }
 
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import RaftClient
+import RaftKeyValue
 import RaftPlatform
 import RaftProcesses
 import RaftTracing
@@ -111,6 +112,12 @@ struct RaftBench: AsyncParsableCommand {
     var keys: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
+    @Option(
+        help: """
+            Only prints the keys of the store at this address, sorted by revision. scripts/measure-width.py times \
+            that, because no other program reads such a range in pages.
+            """)
+    var listByRevision: String?
 
     /// Runs the command in a task while the main thread waits.
     ///
@@ -146,6 +153,7 @@ struct RaftBench: AsyncParsableCommand {
     }
 
     func run() async throws {
+        if let listByRevision { return try await printKeysByRevision(at: listByRevision) }
         try require(table == nil || scenario == nil, "use either --table or --scenario, not both")
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
         try require((1...10_000).contains(runs ?? 1), "--runs must be between 1 and 10000")
@@ -187,6 +195,13 @@ struct RaftBench: AsyncParsableCommand {
         case .modules:
             try await loads.runModules(duration: duration ?? 2, runs: self.runs ?? 1, certificates: certificates)
         }
+    }
+
+    private func printKeysByRevision(at address: String) async throws {
+        let client = RaftClient(endpoints: [try RaftAddress(address)])
+        let range = try await KeyValueStore(client).range(RangeRequest(.prefix([]), sortTarget: .modRevision))
+        print(range.items.map { String(decoding: $0.key, as: UTF8.self) }.joined(separator: "\n"))
+        await client.close()
     }
 
     private static func seconds(_ text: String) throws -> Double {
