@@ -261,6 +261,15 @@ def test_executemany_sends_batches_of_a_bounded_size(proxy, stored, clock, count
     assert stored() == values
 
 
+def test_a_batch_of_executemany_stays_small_if_json_escapes_every_byte(proxy, stored, clock):
+    bodies = record_inserts(proxy)
+    values = [f"{number:02}" + "\x01" * 50_000 for number in range(30)]
+    with driver.connect(proxy.url) as connection:
+        connection.executemany(INSERT, zip(values))
+    assert max(map(len, bodies)) < 2 << 20
+    assert stored() == values
+
+
 @pytest.mark.parametrize("slow_part", ["statement", "iterator"])
 def test_a_batch_of_executemany_takes_about_a_second(clock, slow_part):
     def steps():
