@@ -13,7 +13,7 @@
 #   tradeoffs     an idle cluster, and failover with equal timers, beside etcd; 5 minutes
 #   steady        a million keys at a constant rate, beside etcd, in one run; 4 minutes
 #   round-trips   SQL commits over a slow network, beside dqlite and PostgreSQL, in one run; 2 minutes
-#   width         large requests at two sizes, beside plain SQLite and etcd; 6 minutes
+#   width         large requests at two sizes, beside plain SQLite and etcd; 10 minutes
 #
 #   RUNS       the number of runs for each median; by default 3
 #   BINARIES   the directory of optimised raftd, raftctl and raft-bench of this commit, with the traits Etcd and SQLite;
