@@ -26,6 +26,7 @@ COMMANDS = {
     "operations-check": ("check-operations.py", "check", {}),
     "operations-scanner": ("check-operations.py", "scanner", {}),
     "operations-raftctl": ("check-operations.py", "raftctl", {}),
+    "sqlite-guides": ("sqlite/check-guides.py", "", {}),
     "join-steady": ("check-join.py", "steady=8", dict(BRIEF=1, MACHINES="sql")),
     # The last release would have to be built, so this tests only the restarts.
     "upgrade": ("check-upgrade.py", "keyvalue", dict(BRIEF=1, OLD_BINARIES=PROGRAMS)),
@@ -36,5 +37,5 @@ COMMANDS = {
 def test_brief(run, need, part):
     assert (PROGRAMS / "raftd").exists(), "run `make test-all` first, or set BINARIES"
     need(sqlite3="sqlite3")
-    script, argument, variables = COMMANDS[part]
-    run(FOLDER / script, argument, BINARIES=PROGRAMS, **variables)
+    script, arguments, variables = COMMANDS[part]
+    run(FOLDER / script, *arguments.split(), BINARIES=PROGRAMS, **variables)

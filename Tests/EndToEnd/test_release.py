@@ -53,7 +53,7 @@ def test_websocket(run, need, programs, part):
 
 @each(cases("etcd/check.sh"),
       root="patroni move-kubernetes move-patroni sick amplify large",
-      download="etcd etcdctl snapshots access import-time patroni kubernetes move-kubernetes move-patroni storage sick",
+      download="etcd etcdctl guides snapshots access import-time patroni kubernetes move-kubernetes move-patroni storage sick",
       quiet="import-time sick amplify fuzz bursts large soak",
       long="fuzz bursts large soak")
 def test_etcd(run, programs, part):
@@ -120,6 +120,10 @@ def test_releases(run, debug, part):
 def test_sqlite(run, request, debug, part):
     variables = {"SWITCHED": request.getfixturevalue("switched")} if part == "unlocked" else {}
     run(FOLDER / "sqlite/check-clients.py", part, BINARIES=debug, **variables)
+
+
+def test_sqlite_guides(run, debug):
+    run(FOLDER / "sqlite/check-guides.py", BINARIES=debug)
 
 
 def test_sqlite_frameworks(run, debug):

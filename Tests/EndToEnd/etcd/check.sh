@@ -7,6 +7,7 @@
 #   edges        locks, elections, large messages, users at a member that lags, limits, and metrics
 #   etcd         many more random requests get the same answers as from real etcd, and from model.py, which checks more rights
 #   etcdctl      etcdctl works, also with TLS and roles
+#   guides       the commands of the guides "Clients of etcd" and "Secure etcd's API" work
 #   snapshots    raftd and real etcd start from each other's snapshot files
 #   access       after a move, the same clients get in as before, with each combination of etcd's TLS flags
 #   import-time  a snapshot of MIB (1024) mebibytes, with values of VALUE_BYTES (1024), is imported within a minute
@@ -55,7 +56,7 @@ export -f compare
 export here python
 model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
 
-[ $# -gt 0 ] || set -- model edges etcd etcdctl snapshots access import-time patroni kubernetes move-kubernetes move-patroni storage faults sick amplify checks
+[ $# -gt 0 ] || set -- model edges etcd etcdctl guides snapshots access import-time patroni kubernetes move-kubernetes move-patroni storage faults sick amplify checks
 for part; do
     echo "== $part"
     case $part in
@@ -80,6 +81,13 @@ for part; do
             need openssl openssl
             cluster "$here/check-etcdctl.sh"
             cluster --tls "$here/check-etcdctl.sh"
+            ;;
+        guides)
+            need openssl openssl
+            need curl curl
+            get_etcd
+            get_from_pypi etcd3gw etcd3gw
+            $python "$here/guides.py"
             ;;
         snapshots)
             get_etcd

@@ -113,10 +113,15 @@ get_patroni() {
     [ "$(id -u)" = 0 ] || fail "run this as root: it starts PostgreSQL as the user postgres"
     ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || "$here/../../../scripts/install-packages.sh" postgresql >&2
     PATH=$CLIENTS/patroni/bin:$PATH
-    [ ! -x "$CLIENTS/patroni/bin/patronictl" ] || return 0
+    get_from_pypi patroni 'patroni[etcd3]' psycopg2-binary
+}
+# get_from_pypi NAME PACKAGE...: installs packages into the virtual environment $CLIENTS/NAME.
+get_from_pypi() {
+    [ ! -e "$CLIENTS/$1/installed" ] || return 0
     /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || "$here/../../../scripts/install-packages.sh" python3-venv >&2
-    /usr/bin/python3 -m venv "$CLIENTS/patroni"
-    "$CLIENTS/patroni/bin/pip" -q install 'patroni[etcd3]' psycopg2-binary >&2
+    /usr/bin/python3 -m venv "$CLIENTS/$1"
+    "$CLIENTS/$1/bin/pip" -q install "${@:2}" >&2
+    touch "$CLIENTS/$1/installed"
 }
 # configure_patroni ETCD-SETTINGS: writes 1.yaml and 2.yaml for two nodes, and sets $postgres to the folder of its programs.
 configure_patroni() {

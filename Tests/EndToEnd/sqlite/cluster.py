@@ -39,8 +39,11 @@ class SQLCluster(Cluster):
             settings["bootstrap"] = not self.restoring
         file = self.write_settings(node, settings, setting)
         if self.restoring and node == 1 and not (self.directory / "1").exists():
-            subprocess.run([BINARIES / "raftd", "restore", "--config", file, self.restoring], check=True)
+            self.restore(file)
         self.launch(node, [program, "run", "--config", file], {"LD_PRELOAD": library} if library else {})
+
+    def restore(self, settings):
+        subprocess.run([BINARIES / "raftd", "restore", "--config", settings, self.restoring], check=True)
 
     def status(self, node):
         return json.loads(self.raftctl("status", "--output=json", on=node, timeout=2).stdout or "{}")
