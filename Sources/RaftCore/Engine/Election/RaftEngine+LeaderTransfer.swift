@@ -33,8 +33,12 @@ extension RaftEngine {
         }
         guard let slot = target.flatMap({ membership.slot(of: $0) }) ?? successors.first else {
             complete(.failed("no other voter is reachable for a leadership transfer"))
-            if givesUp {
-                becomeFollower(of: nil)
+            guard givesUp else { return }
+            becomeFollower(of: nil)
+            if let reason {
+                effects.append(.trace(.transferEnded(.failed("\(reason): this node steps down"))))
+                // Its followers have the same log, so it would be elected again as often as one of them (rule T3).
+                times.election = times.election + options.electionTimeout.upperBound
             }
             return
         }

@@ -160,12 +160,12 @@ struct SuccessionPolicy {
             }
     }
 
-    // MARK: A quorum that cannot store
+    // MARK: A quorum that cannot write
 
-    /// Returns the transfer of a leader that cannot commit, if the voters that a peer reaches could.
+    /// Returns the transfer of a leader that cannot commit commands, if the voters that a peer reaches could.
     ///
-    /// A voter that stores nothing still answers heartbeats. So check-quorum keeps this leader (V9), and its followers
-    /// ignore the candidates that it does not reach.
+    /// A voter that stores or applies nothing still answers heartbeats. So check-quorum keeps this leader (V9), and its
+    /// followers ignore the candidates that it does not reach.
     private mutating func yieldToQuorum(_ view: LeaderView) -> Transfer? {
         let silent = view.silentVoters
         let own = capacityOfQuorum(view)
@@ -174,7 +174,8 @@ struct SuccessionPolicy {
             return reached.contains(where: silent.contains) && capacity(in: view, isReached: reached.contains) > own
         }
         let isHeldBack = holdsBackQuorum(view)
-        blockedSince = links.isEmpty && !isHeldBack ? nil : blockedSince ?? view.time
+        let isStranded = isCutOffFromSuccessors(view)
+        blockedSince = links.isEmpty && !isHeldBack && !isStranded ? nil : blockedSince ?? view.time
         // A peer still names a voter that has died for one deadline (H1).
         guard let blockedSince, view.time - blockedSince >= successionDelay + .nanoseconds(options.healthDeadline),
             view.time >= backoff.end
@@ -183,9 +184,30 @@ struct SuccessionPolicy {
         guard !isHeldBack else {
             return Transfer(target: nil, reason: "its disk is too slow for a quorum to catch up with its log")
         }
+        guard !isStranded else {
+            let reason = "no voter that this node reaches can serve, and a peer reaches another one"
+            return Transfer(target: nil, reason: reason)
+        }
         let successor = view.successors.first { peer in links.contains { $0.member == peer.member } }
         let reason = "too few of the voters that this node reaches can store, and another node reaches enough"
         return Transfer(target: successor?.member.id, reason: reason)
+    }
+
+    /// Returns whether neither this leader nor any voter that responds can apply commands, and a peer reaches another.
+    ///
+    /// That voter may be healthy, but its log is too short to win an election. So this leader steps down for the peer,
+    /// which then sends it the entries, and transfers leadership to it (C11).
+    private func isCutOffFromSuccessors(_ view: LeaderView) -> Bool {
+        let responding = view.peers.filter { $0.responds && view.membership.isVoter($0.member.id) }
+        guard !view.faults.isDisjoint(with: [.halted, .quarantined]), !responding.contains(where: \.mayLead) else {
+            return false
+        }
+        let silent = view.silentVoters
+        return responding.contains { peer in
+            guard peer.eligibility.canStoreDeletions, let reached = reach(of: peer, in: view) else { return false }
+            let canCommit = capacity(in: view, isReached: reached.contains) > .nothing
+            return canCommit && reached.contains(where: silent.contains)
+        }
     }
 
     /// Returns whether no quorum keeps up with this leader's log because of its slow disk, and one could do without it.

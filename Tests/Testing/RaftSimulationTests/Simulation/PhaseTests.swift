@@ -121,6 +121,44 @@ struct PhaseTests {
         #expect(HealthClaim(of: followers[1], at: core.world.now)?.assessment.isWritable == true)
     }
 
+    /// Halts a follower, and then the leader, which `isolate` has separated from the third voter.
+    /// - Returns: The third voter, and the term that the halted node still leads.
+    private func haltTwo(
+        in cluster: SimulatedCluster<RegisterMachine>,
+        isolate: (_ third: SimulatedNode, _ leader: SimulatedNode) -> Void
+    ) throws -> (third: SimulatedNode, term: Term) {
+        let leader = try #require(cluster.leader)
+        let followers = cluster.core.nodes.filter { !$0.isLeader }
+        isolate(followers[1], leader)
+        for node in [followers[0], leader] {
+            cluster.core.hold(.machineFailure, at: node, and: node)
+            cluster.write(command, at: try #require(leader.process)) { _ in }
+            try cluster.run(for: second)
+            try #require(node.process?.driver?.engine.halt != nil)
+        }
+        try #require(cluster.leader === leader)
+        return (followers[1], try #require(leader.process?.driver?.engine.term))
+    }
+
+    @Test(
+        "A halted leader gives way if only a halted follower reaches the working voter (T3, C11)", .slow,
+        arguments: 1...4 as ClosedRange<UInt64>)
+    func haltedLeaderCutOff(seed: UInt64) throws {
+        let cluster = try start(seed: seed)
+        let (third, term) = try haltTwo(in: cluster) { cluster.core.hold(.partialPartition, at: $0, and: $1) }
+        try cluster.run(for: 15 * second)
+        #expect(cluster.leader === third)
+        #expect(third.process?.driver?.engine.term == term.next.next, "the former leader is not elected again")
+    }
+
+    @Test("A halted leader stays if no peer reaches the remaining voter (T3, C11)", .slow)
+    func haltedLeaderStays() throws {
+        let cluster = try start()
+        let (_, term) = try haltTwo(in: cluster) { third, _ in cluster.core.crash(third) }
+        try cluster.run(for: 15 * second)
+        #expect(cluster.leader?.process?.driver?.engine.term == term)
+    }
+
     @Test("A cluster that cannot work fails phase 2, and one that cannot recover fails phase 3", .slow)
     func missedDeadlines() throws {
         for phase in [Phase.liveness, .recovery] {
