@@ -53,8 +53,18 @@ extension Diagnosis {
         }
         let deployment = view.deployment(of: id)
         let log = deployment.log ?? Problem.watch
+        func addLostData() {
+            add(
+                .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
+                advice: "check that its disk is mounted; if its latest data still exists, stop it, and put that back. "
+                    + "Otherwise wait: it gets the data from a leader", run: Problem.watch)
+        }
         if let silence = row.silence {
             if let rejection = rejection(between: id, and: authority) { return [rejection] }
+            guard !isEmptied(row) else {
+                addLostData()
+                return found
+            }
             let time = Self.text(silence)
             guard row.report == nil else {
                 add(
@@ -76,14 +86,11 @@ extension Diagnosis {
                 .lostData, .warning,
                 saying: "the data of node \(id) is older than it was, so it exchanges no votes with \(doubters)",
                 advice:
-                    "it votes again when it has caught up from a leader, so start the other voters. If they are lost "
-                    + "for ever and there is no leader, recover the cluster",
+                    "it votes again when it has caught up from a leader, which needs the other voters with their data. "
+                    + "If that is lost for ever and there is no leader, recover the cluster",
                 run: Problem.watch)
         } else if row.hasLostData {
-            add(
-                .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
-                advice: "check that its disk is mounted; if its latest data still exists, stop it, and put that back. "
-                    + "Otherwise wait: it gets the data from a leader", run: Problem.watch)
+            addLostData()
         } else if !row.votes, row.record.promoteWhenCaughtUp, row.record.member.incarnation.hasPredecessor {
             add(
                 .lostData, .warning, saying: "node \(id) has returned without its data, and does not vote yet",
@@ -333,6 +340,14 @@ extension Diagnosis.Problem {
             advice: "ask another member first, because this node may only be cut off. Then start the nodes that are "
                 + "down; waiting loses no write",
             command: askAnother)
+    }
+
+    /// - Parameter running: The voters that are missing, all of which run.
+    static func noQuorum(withoutDataOf running: [NodeID]) -> Self {
+        noQuorum(
+            missing: running,
+            advice: "no voter is down, but too many have lost data: put their latest data back if it still exists",
+            command: watch)
     }
 
     /// - Parameter node: A member that has a later configuration than the node that was asked.

@@ -75,7 +75,8 @@ extension Diagnosis {
             if let later = view.reports.first(where: knowsLaterMembers) {
                 return ("the quorum is lost", .noQuorum(missing: missing, asking: later.status.node))
             }
-            return ("the quorum is lost", .noQuorum(missing: missing))
+            let isAnyDown = members.contains { $0.votes && $0.silence != nil && !isEmptied($0) }
+            return ("the quorum is lost", isAnyDown ? .noQuorum(missing: missing) : .noQuorum(withoutDataOf: missing))
         }
         if let nodes = unelectableMembers, let newest = nodes.first {
             return ("no node can be elected", .noCandidate(newest: newest, areAllRunning: nodes.count == members.count))

@@ -63,6 +63,8 @@ package struct Diagnosis: Sendable {
 
     /// The nodes that have the name of this cluster and another identity. Empty if the node has no identity.
     package let namesakes: [Namesake]
+    /// The nodes with the name of this cluster that answer the operator, and have no configuration.
+    let emptyNodes: [NodeID]
 
     package var membership: Membership { authority.status.membership }
     package var assessment: Assessment { leader == nil ? Assessment() : authority.status.assessment }
@@ -73,6 +75,7 @@ package struct Diagnosis: Sendable {
         let own = view.own.status
         authority = view.leader ?? view.own
         namesakes = view.namesakes(including: endpoints)
+        emptyNodes = endpoints.filter { $0.clusterName == own.clusterName && $0.membership.isEmpty }.map(\.node)
         let unavailable = "cluster \(own.clusterName) is unavailable, as far as node \(own.node) sees: \(splitSummary)"
         guard own.role != .removed, membership.slot(of: own.node) != nil else {
             let known = [Problem.missingData(own), Problem(discoveryOf: view.own)].compactMap { $0 }
@@ -164,6 +167,9 @@ package struct Diagnosis: Sendable {
 
     /// Whether a majority of the voters runs. It chooses between explanations, and promises nothing.
     var hasQuorum: Bool { spareVoters { $0.silence == nil && !$0.hasLostData } >= 0 }
+
+    /// Returns whether a voter that the quorum lacks is silent only because it runs without its data.
+    func isEmptied(_ row: Row) -> Bool { row.votes && row.silence != nil && emptyNodes.contains(row.id) && !hasQuorum }
 
     /// The running members, those with the newest logs first, if none of them can be elected; otherwise nil.
     ///

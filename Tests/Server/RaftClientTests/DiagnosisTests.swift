@@ -164,6 +164,18 @@ struct DiagnosisTests {
         #expect(diagnosis.lastResort?.command?.hasSuffix("FILE --survivor 2") == true)
     }
 
+    @Test("A voter that runs without its data is not said to be down (M10)", arguments: [false, true])
+    func emptied(isRunning: Bool) throws {
+        let view = try SampleCluster().killing(1).with(2) { $0?.withholdsVotesFrom = [3] }.view()
+        var emptied = view.own.status
+        emptied.member = Member(id: 1, incarnation: 7)
+        emptied.cluster = nil
+        emptied.membership = Membership()
+        let problems = Diagnosis(view, endpoints: isRunning ? [emptied] : []).problems
+        #expect(problems.map(\.kind) == [.noQuorum, isRunning ? .lostData : .unreachable, .lostData])
+        #expect(problems[0].advice.hasPrefix("no voter is down") == isRunning)
+    }
+
     /// Returns cold copies of five nodes, each taken after that node had given up its vote, and node 5 last.
     private static func coldCopies(isLastCommitted: Bool) throws -> SampleCluster {
         var cluster = try SampleCluster(voters: [1, 2, 3, 4, 5])
