@@ -28,6 +28,8 @@ package final class ClusterCore: @unchecked Sendable {
     package var pausesClients = false
     /// Whether more data may be lost than the cluster can tolerate.
     var allowsAnyLoss = false
+    /// The members that the operator has emptied, because restored voters had outvoted them (rule M10).
+    var outvotedMembers: [Member] = []
     /// Whether to partition the next leader before it has told any node that it leads.
     var strandsNextLeader = false
     /// The confused node; nil before its first visit.
@@ -179,8 +181,11 @@ package final class ClusterCore: @unchecked Sendable {
         end(process, reason)
         if properties.isForeignState(node, code) { removeForeignDatabase(of: node) }
         if properties.isRolledBackToOnlyVoter(node, code) { empty(node) }
-        // The others have lost nothing, so the operator empties it.
-        if hasKeptItsData, !world.isForked { return replaceHost(of: node) }
+        // The others have lost no committed entry, so the operator empties it.
+        if hasKeptItsData, !world.isForked, let member = node.disk.image.hardState?.member {
+            outvotedMembers.append(member)
+            return replaceHost(of: node)
+        }
         // Its supervisor restarts it.
         restart(node, after: node.random.next(in: 0...2_000_000_000))
     }

@@ -25,6 +25,19 @@ extension ClusterCore {
         return properties.isQuorum(of: engine.membership) { voter in outdated.contains { $0.member == voter } }
     }
 
+    /// Returns whether an outvoted voter was emptied, and each quorum without it needs a restored one that a peer has
+    /// recorded as doubted.
+    ///
+    /// These two may have had the only copies of a write, so the others rightly elect nobody (rules M10, Q1).
+    func isQuorumLostBesideRestore(in membership: Membership) -> Bool {
+        guard outvotedMembers.contains(where: membership.isVoter) else { return false }
+        return !properties.isQuorum(of: membership) { voter in
+            guard !outvotedMembers.contains(voter) else { return false }
+            guard properties.node(of: voter)?.restoredVolume != nil else { return true }
+            return !nodes.contains { $0.peerRecord(of: voter)?.isDoubted == true }
+        }
+    }
+
     /// Ends all faults after such an election, and checks that no intact node follows a leader that lacks its last
     /// command. A node is exempt if it cannot know of the rollbacks.
     func checkOutvotedNodes() throws(Violation) {

@@ -230,9 +230,12 @@ extension ClusterCore {
 extension SimulatedNode {
     /// Returns whether it has recorded that `peer` had applied an entry beyond the log of `image`.
     func knowsMore(of peer: SimulatedNode, than image: DiskImage) -> Bool {
-        guard let member = peer.disk.image.hardState?.member, let cluster = disk.image.hardState?.cluster else {
-            return false
-        }
-        return PeerRecords(decoding: disk.peers, of: cluster).peers[member]?.applied ?? .zero > image.last.index
+        guard let member = peer.disk.image.hardState?.member else { return false }
+        return peerRecord(of: member)?.applied ?? .zero > image.last.index
+    }
+
+    /// Returns what its disk has recorded about a peer.
+    func peerRecord(of peer: Member) -> PeerRecord? {
+        disk.image.hardState?.cluster.flatMap { PeerRecords(decoding: disk.peers, of: $0).peers[peer] }
     }
 }

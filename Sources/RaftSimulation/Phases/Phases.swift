@@ -397,8 +397,9 @@ package final class Phases {
     private func unrecoverable() -> PhaseException? {
         let membership = configurations[0]
         if core.allowsAnyLoss, !properties.isQuorum(of: membership, properties.isIntact) { return .lostQuorum }
-        // These two explain an outage, and nothing that a cluster which takes writes still lacks.
+        // These explain an outage, and nothing that a cluster which takes writes still lacks.
         if !probes.allSatisfy(\.hasSucceeded) || !claims.contains(where: \.assessment.isWritable) {
+            if core.isQuorumLostBesideRestore(in: membership) { return .lostQuorum }
             if isQuorumLostByHiddenLoss { return .hiddenLoss }
             if isStateLost { return .lostState }
         }
