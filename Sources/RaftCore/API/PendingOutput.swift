@@ -14,9 +14,9 @@
 public struct PendingOutput<Output: Sendable>: Sendable {
     @usableFromInline
     enum Source: Sendable {
-        /// It holds the window and not the mailbox, whose reference count the driver changes on another core.
-        case node(SubmittedProposal<Output>, SubmissionWindow)
-        case other(@Sendable () async throws(RaftError) -> Output)
+        case node(SubmittedProposal<Output>)
+        /// It is indirect, so that the whole value is one reference.
+        indirect case other(@Sendable () async throws(RaftError) -> Output)
     }
 
     @usableFromInline let source: Source
@@ -26,7 +26,7 @@ public struct PendingOutput<Output: Sendable>: Sendable {
     public init(_ value: @escaping @Sendable () async throws(RaftError) -> Output) { source = .other(value) }
 
     @inlinable
-    init(of proposal: SubmittedProposal<Output>, in window: SubmissionWindow) { source = .node(proposal, window) }
+    init(of proposal: SubmittedProposal<Output>) { source = .node(proposal) }
 
     /// The output of the command, once it is applied. Any number of tasks may wait for it.
     ///
@@ -37,12 +37,12 @@ public struct PendingOutput<Output: Sendable>: Sendable {
         get async throws(RaftError) {
             switch source {
             case .other(let value): return try await value()
-            case .node(let proposal, let window):
+            case .node(let proposal):
                 if !proposal.isCompleted {
-                    try await proposal.wait(flushing: window)
+                    try await proposal.wait()
                 }
                 try proposal.checkSuccess()
-                return withExtendedLifetime(proposal) { proposal.output.pointee }
+                return proposal.output
             }
         }
     }

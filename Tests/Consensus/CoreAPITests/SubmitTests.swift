@@ -42,6 +42,24 @@ struct SubmitTests {
         #expect(await #expect(throws: RaftError.self) { try await leader.submit(6).value }?.outcome == .rejected)
     }
 
+    @Test("A pending output keeps a value of any size and type (W14)")
+    func outputTypes() async throws {
+        let cluster = MemoryCluster(isInline: false)
+        let window = try await cluster.start(1).window
+        func kept<Output: Sendable>(_ output: Output) async throws -> Output {
+            let proposal = SubmittedProposal<Output>([], traits: CommandTraits(), in: window)
+            proposal.succeed(output, at: 1)
+            return try await PendingOutput(of: proposal).value
+        }
+        let text = String(repeating: "x", count: 100)
+        #expect(try await kept(Int?.none) == nil)
+        #expect(try await kept(Int?.some(3)) == 3)
+        #expect(try await kept((text, text, 7)) == (text, text, 7))
+        #expect(try await kept(text as any CustomStringConvertible & Sendable).description == text)
+        #expect(try await kept(RaftError.shutDown as any Error) as? RaftError == .shutDown)
+        await cluster.stopAll()
+    }
+
     @Test("A cancelled wait leaves the command in flight, and a cancelled task submits nothing (W13, W14)")
     func cancellation() async throws {
         let cluster = MemoryCluster(isInline: false)

@@ -19,28 +19,28 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
     /// Ends the span of the call; nil if it is not traced. It is set before the proposal is posted.
     @exclusivity(unchecked) private var endSpan: (@Sendable (RaftError?) -> Void)?
     @exclusivity(unchecked) private var failure: (any Error)?
-    /// The memory for the output. The type of an optional property would be looked up at each use.
-    @usableFromInline let output = UnsafeMutablePointer<Output>.allocate(capacity: 1)
+    /// The output. As an `Output?` its type would be looked up at each use, and a pointer would cost an allocation.
+    @exclusivity(unchecked) @usableFromInline private(set) var erasedOutput: any Sendable = ()
+    /// It holds the window and not the mailbox, whose reference count the driver changes on another core.
+    private let window: SubmissionWindow
 
     @usableFromInline
-    convenience init(_ payload: [UInt8], traits: CommandTraits) {
-        self.init(payload: payload, traits: traits, requiredTerm: nil)
+    convenience init(_ payload: [UInt8], traits: CommandTraits, in window: SubmissionWindow) {
+        self.init(payload, traits: traits, in: window, trace: nil)
+    }
+
+    private init(_ payload: [UInt8], traits: CommandTraits, in window: SubmissionWindow, trace: TraceContext?) {
+        self.window = window
+        super.init(payload: payload, traits: traits, trace: trace)
     }
 
     /// Creates a proposal within a span, which continues the task's trace.
-    convenience init(_ payload: [UInt8], traits: CommandTraits, tracedBy tracer: RaftTracer) {
+    convenience init(_ payload: [UInt8], traits: CommandTraits, in window: SubmissionWindow, tracer: RaftTracer) {
         let span = tracer.startSpan(.propose, in: tracer.currentTrace)
-        self.init(payload: payload, traits: traits, trace: span?.context)
+        self.init(payload, traits: traits, in: window, trace: span?.context)
         if let span {
             endSpan = { tracer.end(span, with: $0) }
         }
-    }
-
-    deinit {
-        if failure == nil, isCompleted {
-            output.deinitialize(count: 1)
-        }
-        output.deallocate()
     }
 
     /// Posts the command, unless it must wait or its task is cancelled.
@@ -59,15 +59,23 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
 
     @usableFromInline var isCompleted: Bool { flags.load(ordering: .acquiring) & SubmissionFlag.completed != 0 }
 
-    /// Throws the error of a proposal that has completed. Otherwise `output` is initialised.
+    /// Throws the error of a proposal that has completed. Otherwise it has an `output`.
     @usableFromInline
     func checkSuccess() throws(RaftError) {
         if let failure { throw failure as? RaftError ?? RaftError(.failed, "\(failure)") }
     }
 
+    /// The output of a proposal that has succeeded.
+    @inlinable
+    var output: Output {
+        // `succeed` has stored exactly this type. A cast with `as!` would cost as much as applying the command.
+        func open<Stored>(_ stored: Stored) -> Output { unsafeBitCast(stored, to: Output.self) }
+        return open(erasedOutput)
+    }
+
     /// Waits for the completion, or throws `cancelled`. A gathering ends, since the task submits nothing more.
     @usableFromInline
-    func wait(flushing window: SubmissionWindow) async throws(RaftError) {
+    func wait() async throws(RaftError) {
         window.mailbox.endGathering()
         do { _ = try await end?.waitUnlessCancelled() } catch { throw .cancelledAfterSending }
     }
@@ -82,7 +90,7 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
     }
 
     override func succeed(_ output: Output, at index: LogIndex) {
-        self.output.initialize(to: output)
+        erasedOutput = output
         endSpan?(nil)
         complete()
     }
