@@ -108,7 +108,11 @@ extension ClusterCore {
         guard !configurations[0].isEmpty, !areFaultsOver else { return false }
         let isChanging = nodes.contains { $0.process?.driver?.engine.change != nil }
         func remains(_ member: Member) -> Bool { member.id != node.id && properties.isIntact(member) }
-        let losesQuorum = isChanging || configurations.contains { !properties.isQuorum(of: $0, remains) }
+        let losesQuorum =
+            isChanging
+            || configurations.contains { membership in
+                !properties.isQuorum(of: membership) { remains($0) && !isDoubted($0, in: membership) }
+            }
         guard !world.steers(.lastIntactQuorum, if: losesQuorum) else { return false }
         let isNeededSoon = configurations.contains { membership in
             // A leader may promote this learner before it hears of the loss.

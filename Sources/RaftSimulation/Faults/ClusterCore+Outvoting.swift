@@ -31,11 +31,7 @@ extension ClusterCore {
     /// These two may have had the only copies of a write, so the others rightly elect nobody (rules M10, Q1).
     func isQuorumLostBesideRestore(in membership: Membership) -> Bool {
         guard outvotedMembers.contains(where: membership.isVoter) else { return false }
-        return !properties.isQuorum(of: membership) { voter in
-            guard !outvotedMembers.contains(voter) else { return false }
-            guard properties.node(of: voter)?.restoredVolume != nil else { return true }
-            return !nodes.contains { $0.peerRecord(of: voter)?.isDoubted == true }
-        }
+        return !properties.isQuorum(of: membership) { !outvotedMembers.contains($0) && !isDoubted($0, in: membership) }
     }
 
     /// Ends all faults after such an election, and checks that no intact node follows a leader that lacks its last

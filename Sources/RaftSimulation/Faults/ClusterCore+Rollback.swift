@@ -112,6 +112,13 @@ extension ClusterCore {
         }
     }
 
+    /// Returns whether a member was restored, and the disk of a voter still has the doubt about it. That voter may be
+    /// down, or may need its vote at present, and withhold its own later.
+    func isDoubted(_ member: Member, in membership: Membership) -> Bool {
+        properties.node(of: member)?.restoredVolume != nil
+            && nodes.contains { membership.isVoter($0.id) && $0.peerRecord(of: member)?.isDoubted == true }
+    }
+
     // MARK: A voter that its peers remember
 
     /// Takes a snapshot of a follower's volume, may restart the follower, and restores the snapshot after it has

@@ -73,6 +73,21 @@ struct SafeguardScenarioTests {
         try await Self.put("later", at: try await cluster.leader(among: [reverted, lagging]), in: cluster)
     }
 
+    @Test("No planned fault takes the data of one voter while the disk of a second doubts the third (M10)")
+    func lossBesideDoubt() async throws {
+        let cluster = try await Self.started()
+        let (leader, reverted, doubter) = try await Self.roles(in: cluster)
+        let copy = try await Self.snapshotAndReboot(reverted, in: cluster)
+        try #require(cluster.core.hasQuorumWithout(try cluster.find(leader)))
+        for id in [leader, reverted] { try await cluster.kill(id) }
+        cluster.core.restore(copy, on: try cluster.find(reverted))
+        try await cluster.start(reverted)
+        try cluster.pass(.seconds(2))
+        try await cluster.kill(doubter)
+        try cluster.find(reverted).isRollbackPending = false
+        #expect(try !cluster.core.hasQuorumWithout(cluster.find(leader)))
+    }
+
     @Test("A lagging voter that has missed its own promotion elects no reverted one (M10)")
     func revertedBesideOutdated() async throws {
         var options = ClusterOptions()
