@@ -70,6 +70,8 @@ struct Comparison {
             }
             for member in members {
                 guard let verdict = verdict(on: member, isUndecided: audit.isUndecided, at: time) else { continue }
+                // Once it is out of quarantine, its later digest would count, and could leave a split undecided.
+                if verdict.phase == .released, audit.isQuarantined(member.node), hasDivergedSince(member) { continue }
                 record(verdict, in: &audit)
             }
             // A learner may be missing, unless it is quarantined: it may have the only state that does not come from a
@@ -96,6 +98,15 @@ struct Comparison {
             audit.decidedAt = index
         }
         return audit
+    }
+
+    /// Returns whether a later digest of a member differs from that of a member outside quarantine.
+    private func hasDivergedSince(_ member: StateEvidence) -> Bool {
+        let trusted = members.filter { !membership.audit.isQuarantined($0.node) }
+        return member.digests.contains { later in
+            guard later.index > index, let hash = later.digest.hash else { return false }
+            return trusted.compactMap { $0[later.index]?.digest.hash }.contains { $0 != hash }
+        }
     }
 
     /// Records a verdict. No warning stays once the release that was to blame is gone, unless there was an earlier one.

@@ -59,6 +59,21 @@ struct AuditPolicyTests {
         #expect(cluster.audit[3]?.sources == [1, 2])
     }
 
+    @Test("A late digest releases no member whose next one has diverged again (H4)", arguments: ["aaa", "aab"])
+    func divergedAgain(later: String) throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("aab")
+        cluster.install(on: 3)
+        cluster.offline = [3]
+        cluster.compare("aaa")
+        cluster.install(on: 2)
+        cluster.compare(later)
+        cluster.offline = []
+        cluster.settle()
+        #expect(cluster.audit[3]?.phase == (later == "aaa" ? .released : .held))
+        #expect(!cluster.audit.isUndecided)
+    }
+
     @Test("A copy has no voice until all states were found equal (H4)", arguments: ["aaa", "aa-"])
     func copy(earlier: String) throws {
         var cluster = try AuditedCluster()
