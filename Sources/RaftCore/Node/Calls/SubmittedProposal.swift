@@ -68,7 +68,7 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
     /// The output of a proposal that has succeeded.
     @inlinable
     var output: Output {
-        // `succeed` has stored exactly this type. A cast with `as!` would cost as much as applying the command.
+        // Safe: only `succeed` stores a value, always of type `Output`, and callers come after `checkSuccess`.
         func open<Stored>(_ stored: Stored) -> Output { unsafeBitCast(stored, to: Output.self) }
         return open(erasedOutput)
     }
