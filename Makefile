@@ -60,7 +60,7 @@ endif
 
 .PHONY: help run trace test test-all prove switches templates simulations sanitize-thread sanitize-address build-thread \
 	build-address fuzz fuzz-decoders generate sim seeds model soak large raft-check release-check test-system trace-cost budget \
-	cross-check build-tools bench lint docs release static install deb deps
+	cross-check build-bench bench lint docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -206,10 +206,9 @@ trace-cost: deps ## Speed: measure the cost of tracing
 budget: deps ## Speed: compare the cost of a write, and of calls of etcd's API, with scripts/budget.txt
 	@scripts/check-budget.sh
 
-# The simulator checks the invariants itself, so its seeds need no other build than the budget's.
-build-tools:
-	@scripts/show-progress.sh 'Building raft-check and raft-bench' bash -c \
-		'for program in raft-check raft-bench; do $(SWIFT) build -c release --traits default --product $$program || exit; done'
+# The build that `budget` needs for the paths of an embedded node.
+build-bench:
+	@scripts/show-progress.sh 'Building raft-bench' env $(SWIFT) build -c release --traits default --product raft-bench
 
 # Prints the standard table: an embedded node beside etcd's Raft library, for which it installs Go.
 # TABLE=durable is for real processes and disks: many minutes.

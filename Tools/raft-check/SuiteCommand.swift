@@ -6,11 +6,10 @@ import RaftProof
 struct SuiteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "suite",
-        abstract: "Runs the simulations and model checks of .ci/run, make prove, make sim or make model.",
+        abstract: "Runs the simulations and model checks of make prove, make sim or make model.",
         discussion: """
-            ci runs a quarter of the fixed seeds. prove runs all of them, fresh seeds, the mutations, and the model \
-            checker with small bounds. sim runs only fresh seeds. model runs the model checker with large bounds, and \
-            needs some gigabytes of memory.
+            prove runs the fixed seeds, fresh seeds, the mutations, and the model checker with small bounds. sim runs \
+            only fresh seeds. model runs the model checker with large bounds, and needs some gigabytes of memory.
 
             Each step is printed as a command that repeats it. A failure does not stop the other steps.
 
@@ -18,7 +17,7 @@ struct SuiteCommand: ParsableCommand {
             """)
 
     enum Name: String, CaseIterable, ExpressibleByArgument {
-        case ci, prove, sim, model
+        case prove, sim, model
     }
 
     @Argument(help: "The suite.")
@@ -62,8 +61,6 @@ struct SuiteCommand: ParsableCommand {
         let first = from ?? WallClock.nanoseconds() / 1_000_000
         let fresh = first...first + (count - 1)
         switch name {
-        case .ci:
-            return Self.fixedSeeds.map { Self.simulate($0, 1...$1 / 4) + " --no-coverage" }
         case .prove:
             // The fixed seeds must reach each rare situation. A few fresh ones may miss one by chance.
             var steps = Self.fixedSeeds.map { Self.simulate($0, 1...$1) }

@@ -2,7 +2,7 @@ import RaftProof
 import RaftSimulation
 import Testing
 
-/// The seeds of `make test`. `.ci/run` and `make prove` run many more, in an optimised build.
+/// The seeds of `make test`. `make prove` runs many more, in an optimised build.
 @Suite("A few seeds")
 struct FewSeedsTests {
     @Test("All properties hold under five seconds of random faults", arguments: 1...4 as ClosedRange<UInt64>)
