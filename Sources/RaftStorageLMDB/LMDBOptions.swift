@@ -14,7 +14,7 @@ public struct LMDBOptions: Sendable {
     /// The size of the write-ahead log, in bytes, but at most a 32nd of the disk. With a write-ahead log, a commit
     /// costs one sync instead of two. Zero for none.
     package var writeAheadLogBytes = 16 << 20
-    /// The maximum number of purged entries that one commit removes. Later commits and the next start remove the rest.
+    /// The maximum number of purged entries that one commit deletes. Later commits and the next start delete the rest.
     package var purgeStep = 1024
 
     public init() {}

@@ -22,7 +22,13 @@ extension LMDBStorage {
         let limit = try ensureSpace(for: batches, isPromised: isPromised).limit
         func write(collecting count: Int) throws {
             try transact(through: environment, within: limit) { writer in
-                for batch in batches { try writer.apply(batch) }
+                for batch in batches {
+                    try writer.apply(batch)
+                    // The fewest entries stay right after a purge. Their copies may need pages of the reserve.
+                    if batch.purgeThrough != nil, count > 0, limit == nil {
+                        try writer.rebuildIfMostlyPurged(atLeast: 16 * options.purgeStep, copyingAtMost: reserve / 16)
+                    }
+                }
                 if let note { try writer.write(note) }
                 try writer.collectGarbage(atMost: count)
             }

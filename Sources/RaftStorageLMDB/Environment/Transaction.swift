@@ -77,6 +77,12 @@ struct Transaction {
         return database
     }
 
+    func pageCount(of database: MDB_dbi) throws(LMDBError) -> Int {
+        var statistics = MDB_stat()
+        try check("measuring a table", mdb_stat(pointer, database, &statistics))
+        return statistics.ms_branch_pages + statistics.ms_leaf_pages + statistics.ms_overflow_pages
+    }
+
     func removeAll(in database: MDB_dbi) throws(LMDBError) {
         try check("emptying a table", mdb_drop(pointer, database, 0))
     }

@@ -4,6 +4,10 @@ import RaftMembership
 
 /// Applies batches inside one transaction. Its `state` is valid once the transaction is committed.
 struct EnvironmentWriter {
+    /// The size of the largest table that is rebuilt, in pages. Later commits rewrite the list of the freed pages until
+    /// they have used them up.
+    private static let mostPagesForRebuild = 4096
+
     private(set) var state: LogState
 
     private let transaction: Transaction
@@ -69,6 +73,40 @@ struct EnvironmentWriter {
             rest -= 1
         }
         state.oldest = state.record.base.index.next
+    }
+
+    /// Removes all purged entries at once, by emptying the table and appending the other entries again.
+    ///
+    /// LMDB rebalances two pages for almost every entry that it deletes, which costs several times as much as appending
+    /// one. So this is faster for many small entries. For any other table it does nothing.
+    /// - Parameters:
+    ///   - minimum: The number of purged entries below which deleting them is quick enough.
+    ///   - maxBytes: The limit for the size of the entries that stay, which need new pages.
+    mutating func rebuildIfMostlyPurged(atLeast minimum: Int, copyingAtMost maxBytes: Int) throws {
+        guard state.hasGarbage, let table = state.table else { return }
+        let first = state.record.base.index.next
+        let purged = first - state.oldest
+        let retained = state.record.last.index.next - first
+        guard purged >= max(minimum, 2 * retained),
+            try transaction.pageCount(of: table) <= Self.mostPagesForRebuild,
+            let entries = try copyEntries(from: first, count: retained, in: table, maxBytes: maxBytes)
+        else { return }
+        try transaction.removeAll(in: table)
+        try append(entries, to: table)
+        state.oldest = first
+    }
+
+    /// Returns the last entries of the table; nil if they are too large, or if one is missing or corrupt.
+    private func copyEntries(from first: LogIndex, count: Int, in table: MDB_dbi, maxBytes: Int) throws -> EntryBatch? {
+        let cursor = try Cursor(transaction, table)
+        var bytes: [UInt8] = []
+        var item = try cursor.seek(from: first)
+        while let entry = item {
+            guard bytes.count + entry.value.count <= maxBytes else { return nil }
+            bytes.append(contentsOf: entry.value)
+            item = try cursor.next()
+        }
+        return try? EntryBatch(verifying: bytes, firstIndex: first, count: count)
     }
 
     /// Removes the entries after `index`.

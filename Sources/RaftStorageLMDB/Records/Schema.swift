@@ -27,9 +27,9 @@ import RaftPlatform
 /// Entries have a table of their own, so that each is appended at its end: pages are full, and LMDB neither
 /// searches nor splits them.
 ///
-/// A purge only moves the base in `BoundsRecord`. Later commits remove the entries up to the base, a bounded number
-/// each; until then these are ignored. The entries after the base have no gap and end with the last index in
-/// `BoundsRecord`. LMDB has no checksums, so every value has its own (rule D3).
+/// A purge moves the base in `BoundsRecord`. Unless its commit rebuilds the table, later commits remove the entries up
+/// to the base, a bounded number each; until then these are ignored. The entries after the base have no gap and end
+/// with the last index in `BoundsRecord`. LMDB has no checksums, so every value has its own (rule D3).
 enum Schema {
     static let version: UInt32 = 2
 

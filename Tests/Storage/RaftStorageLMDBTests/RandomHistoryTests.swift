@@ -25,7 +25,8 @@ struct RandomHistoryTests {
         let place = try TemporaryDirectory()
         let hasWriteAheadLog = seed > 6
         let options = TemporaryDirectory.options {
-            $0.purgeStep = 7
+            // With a step of one, the larger purges rebuild the table.
+            $0.purgeStep = seed.isMultiple(of: 2) ? 7 : 1
             $0.writeAheadLogBytes = hasWriteAheadLog ? 1 << 16 : 0
             $0.copyStep = 5
         }
