@@ -12,20 +12,14 @@ public struct RandomKey: Hashable, Sendable, CustomStringConvertible, CustomRefl
         case direct = 2
     }
 
-    /// The bytes are shared, so that the position of each entry needs only a reference.
-    private final class Storage: Sendable {
-        let words: SIMD4<UInt64>
-
-        init(_ words: SIMD4<UInt64>) { self.words = words }
-    }
-
     /// The size of an encoded key in bytes.
     static let byteCount = 32
 
-    private let storage: Storage
+    /// The position of each entry has a copy. That is faster than a reference, whose count must change atomically.
+    private let words: SIMD4<UInt64>
 
     /// Creates a key from four numbers.
-    init(drawing next: () -> UInt64) { storage = Storage(SIMD4(next(), next(), next(), next())) }
+    init(drawing next: () -> UInt64) { words = SIMD4(next(), next(), next(), next()) }
 
     /// Creates a key that is as secret as the numbers of `generator`.
     public init(using generator: inout some RandomNumberGenerator) { self.init { generator.next() } }
@@ -36,13 +30,13 @@ public struct RandomKey: Hashable, Sendable, CustomStringConvertible, CustomRefl
         for position in words.indices {
             words[position] = try reader.read()
         }
-        storage = Storage(words)
+        self.words = words
     }
 
     /// Writes the 32 bytes of the key.
     public func encode(to writer: inout ByteWriter) {
-        for position in storage.words.indices {
-            writer.write(storage.words[position])
+        for position in words.indices {
+            writer.write(words[position])
         }
     }
 
@@ -61,15 +55,12 @@ public struct RandomKey: Hashable, Sendable, CustomStringConvertible, CustomRefl
     /// Returns the key that two numbers select. It tells nothing about this key, or about other derived ones.
     func derivedKey(_ first: UInt64, _ second: UInt64) -> RandomKey { RandomKey(derivedWords(first, second)) }
 
-    private init(_ words: SIMD4<UInt64>) { storage = Storage(words) }
+    private init(_ words: SIMD4<UInt64>) { self.words = words }
 
     private func derivedWords(_ first: UInt64, _ second: UInt64) -> SIMD4<UInt64> {
-        var stream = ChaCha20(key: storage.words, counter: first, nonce: second)
+        var stream = ChaCha20(key: words, counter: first, nonce: second)
         return SIMD4(stream.next(), stream.next(), stream.next(), stream.next())
     }
-
-    public static func == (left: RandomKey, right: RandomKey) -> Bool { left.storage.words == right.storage.words }
-    public func hash(into hasher: inout Hasher) { hasher.combine(storage.words) }
 
     /// A text without the secret, so that a printed entry does not show it.
     public var description: String { "RandomKey(hidden)" }
