@@ -21,23 +21,21 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
     @exclusivity(unchecked) private var failure: (any Error)?
     /// The output. As an `Output?` its type would be looked up at each use, and a pointer would cost an allocation.
     @exclusivity(unchecked) @usableFromInline private(set) var erasedOutput: any Sendable = ()
-    /// It holds the window and not the mailbox, whose reference count the driver changes on another core.
-    private let window: SubmissionWindow
+    /// It holds the window and not the mailbox, whose reference count the driver changes on another core. Each
+    /// initialiser sets it.
+    @exclusivity(unchecked) private var window: SubmissionWindow?
 
     @usableFromInline
     convenience init(_ payload: [UInt8], traits: CommandTraits, in window: SubmissionWindow) {
-        self.init(payload, traits: traits, in: window, trace: nil)
-    }
-
-    private init(_ payload: [UInt8], traits: CommandTraits, in window: SubmissionWindow, trace: TraceContext?) {
+        self.init(payload: payload, traits: traits, requiredTerm: nil)
         self.window = window
-        super.init(payload: payload, traits: traits, trace: trace)
     }
 
     /// Creates a proposal within a span, which continues the task's trace.
     convenience init(_ payload: [UInt8], traits: CommandTraits, in window: SubmissionWindow, tracer: RaftTracer) {
         let span = tracer.startSpan(.propose, in: tracer.currentTrace)
-        self.init(payload, traits: traits, in: window, trace: span?.context)
+        self.init(payload: payload, traits: traits, trace: span?.context)
+        self.window = window
         if let span {
             endSpan = { tracer.end(span, with: $0) }
         }
@@ -76,7 +74,7 @@ final class SubmittedProposal<Output: Sendable>: TypedProposal<Output>, @uncheck
     /// Waits for the completion, or throws `cancelled`. A gathering ends, since the task submits nothing more.
     @usableFromInline
     func wait() async throws(RaftError) {
-        window.mailbox.endGathering()
+        window?.mailbox.endGathering()
         do { _ = try await end?.waitUnlessCancelled() } catch { throw .cancelledAfterSending }
     }
 
