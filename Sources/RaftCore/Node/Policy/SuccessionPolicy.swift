@@ -185,7 +185,7 @@ struct SuccessionPolicy {
             return Transfer(target: nil, reason: "its disk is too slow for a quorum to catch up with its log")
         }
         guard !isStranded else {
-            let reason = "no voter that this node reaches can serve, and a peer reaches another one"
+            let reason = "this node cannot serve, no voter that it reaches can take over, and a peer reaches another"
             return Transfer(target: nil, reason: reason)
         }
         let successor = view.successors.first { peer in links.contains { $0.member == peer.member } }
@@ -193,15 +193,16 @@ struct SuccessionPolicy {
         return Transfer(target: successor?.member.id, reason: reason)
     }
 
-    /// Returns whether neither this leader nor any voter that responds can apply commands, and a peer reaches another.
+    /// Returns whether this leader cannot apply commands, has no successor, and a peer reaches another voter.
     ///
     /// That voter may be healthy, but its log is too short to win an election. So this leader steps down for the peer,
-    /// which then sends it the entries, and transfers leadership to it (C11).
+    /// which then sends it the entries, and transfers leadership to it (C11). Or the peer is healthy itself, but gets no
+    /// transfer because its quorum needs that voter.
     private func isCutOffFromSuccessors(_ view: LeaderView) -> Bool {
         let responding = view.peers.filter { $0.responds && view.membership.isVoter($0.member.id) }
-        guard !view.faults.isDisjoint(with: [.halted, .quarantined]), !responding.contains(where: \.mayLead) else {
-            return false
-        }
+        guard view.fitness.isHung || !view.faults.isDisjoint(with: [.halted, .quarantined]),
+            !responding.contains(where: { $0.mayLead && !wouldBeBlocked($0, in: view) })
+        else { return false }
         let silent = view.silentVoters
         return responding.contains { peer in
             guard peer.eligibility.canStoreDeletions, let reached = reach(of: peer, in: view) else { return false }

@@ -151,6 +151,29 @@ struct PhaseTests {
         #expect(third.process?.driver?.engine.term == term.next.next, "the former leader is not elected again")
     }
 
+    @Test(
+        "A leader that cannot serve gives way to a voter whose quorum it does not reach (T3)", .slow,
+        arguments: [.hungMachine, .machineFailure] as [FaultKind], 1...2 as ClosedRange<UInt64>)
+    func successorNeedsOtherVoters(fault: FaultKind, seed: UInt64) throws {
+        let cluster = try start(voters: 5, seed: seed)
+        let leader = try #require(cluster.leader)
+        let followers = cluster.core.nodes.filter { !$0.isLeader }
+        let (bridge, leaf, remote) = (followers[0], followers[1], followers[2...])
+        for node in remote {
+            cluster.core.hold(.partialPartition, at: node, and: leader)
+        }
+        for node in remote + [bridge] {
+            cluster.core.hold(.partialPartition, at: node, and: leaf)
+        }
+        try cluster.run(for: 3 * second)
+        try #require(cluster.leader === leader)
+        cluster.core.hold(fault, at: leader, and: leader)
+        cluster.write(command, at: try #require(leader.process)) { _ in }
+        try cluster.run(for: 15 * second)
+        #expect(cluster.leader === bridge)
+        #expect(HealthClaim(of: bridge, at: cluster.core.world.now)?.assessment.isWritable == true)
+    }
+
     @Test("A halted leader stays if no peer reaches the remaining voter (T3, C11)", .slow)
     func haltedLeaderStays() throws {
         let cluster = try start()
