@@ -151,9 +151,14 @@ package final class Phases {
 
     /// Returns a random quorum of each configuration, with intact data. If there is none, or the cluster is still
     /// being formed, the core has all nodes.
+    ///
+    /// A doubted voter is left out even if it has caught up, because it gets and gives no votes (rule M10).
     private func chooseCore() -> [SimulatedNode] {
         let configurations = configurations
-        var candidates = nodes.filter { $0.member.map(properties.isIntact) == true && !hasDiverged($0) }
+        var candidates = nodes.filter { node in
+            guard let member = node.member, properties.isIntact(member), !hasDiverged(node) else { return false }
+            return !configurations.contains { core.isDoubted(member, in: $0) }
+        }
         var chosen: [SimulatedNode] = []
         while let lacking = configurations.first(where: { !isQuorum(chosen, of: $0) }) {
             candidates.removeAll { node in chosen.contains { $0 === node } }

@@ -190,8 +190,9 @@ extension SafetyProperties {
         } else if node.outpaced?.term != engine.term || node.outpaced?.flushed != flushed {
             node.outpaced = (engine.term, flushed, world.now)
         }
-        // After a pause, a jump of its clock or a new configuration, a node notices it at its next heartbeat.
-        let since = max(node.disturbedAt, node.configuredAt)
+        // After its election, a pause, a jump of its clock or a new configuration, a node notices it at its next
+        // heartbeat.
+        let since = max(node.leadingSince, node.disturbedAt, node.configuredAt)
         let slack = 2 * engineOptions.heartbeatInterval
         // The leader measures its lag with heartbeats, and its clock may be a tenth slow.
         let longestLag = (engineOptions.diskStall + slack) * 9 / 8
