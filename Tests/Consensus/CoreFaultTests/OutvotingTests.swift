@@ -164,6 +164,38 @@ struct OutvotingTests {
         #expect(bench.engine.leader == TestEngine.member(2))
     }
 
+    /// Returns a node that node 2 has added again after its rollback. Node 3 has not reported since then.
+    private static func addedAgain() throws -> DriverBench {
+        let bench = try intact()
+        var removal = EntryBatchBuilder(firstIndex: 4)
+        TestEngine.append(TestEngine.membership([2, 3]), term: 1, to: &removal)
+        bench.append(removal.finish(), by: 3, term: 1)
+        bench.reach(2, start: 2, logEnd: 2)
+        var addition = EntryBatchBuilder(firstIndex: 5)
+        TestEngine.append(TestEngine.three, term: 2, to: &addition)
+        bench.append(addition.finish())
+        try #require(!bench.engine.isRemoved)
+        return bench
+    }
+
+    @Test("It keeps following that leader once it is added again, until another rollback shows (M10)")
+    func keepsFollowing() throws {
+        let bench = try Self.addedAgain()
+        bench.append(Samples.commands(1, from: 6))
+        #expect(bench.engine.log.last.index == 6)
+        bench.pass(milliseconds: 1)
+        bench.reach(2, start: 2, nonce: 99, logEnd: 2)
+        bench.append(Samples.commands(1, from: 7))
+        #expect(bench.engine.log.last.index == 6)
+    }
+
+    @Test("It still stops if that leader's quorum turns out to be rolled back (M10)")
+    func stopsAfterAddition() throws {
+        let bench = try Self.addedAgain()
+        Self.outvote(bench, by: [3])
+        #expect(bench.failures.errors.map(\.code) == [.failed])
+    }
+
     @Test("Peers that do not tell the end of their logs are never taken for shorter (M10)")
     func earlierRelease() throws {
         let bench = try Self.intact()

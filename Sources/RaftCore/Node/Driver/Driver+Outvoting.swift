@@ -25,8 +25,11 @@ extension Driver {
     func isFromOtherHistory(_ envelope: Envelope) -> Bool {
         switch envelope.message {
         case .appendEntries, .heartbeat, .installSnapshot, .readIndexReply, .timeoutNow:
-            mayLeadOtherHistory(envelope.from)
-        default: false
+            if engine.isRemoved {
+                followedWhileRemoved = (envelope.from, engine.knownPeers.lastShortLog)
+            }
+            return mayLeadOtherHistory(envelope.from)
+        default: return false
         }
     }
 
@@ -60,6 +63,9 @@ extension Driver {
     private func mayLeadOtherHistory(_ leader: Member) -> Bool {
         // A removed node exchanges no reports, so it could never be added again.
         guard engine.knownPeers.shortLog(of: leader) != nil, !engine.isRemoved else { return false }
+        // Once it is added, it has that leader's log already. But its configuration may be old, and name voters that no
+        // longer report to it.
+        if let followed = followedWhileRemoved, followed == (leader, engine.knownPeers.lastShortLog) { return false }
         return engine.hasQuorumOfOthers { engine.knownPeers.shortLog(of: $0) != nil || freshReport(of: $0) == nil }
     }
 

@@ -196,8 +196,8 @@ struct SuccessionPolicy {
     /// Returns whether this leader cannot apply commands, has no successor, and a peer reaches another voter.
     ///
     /// That voter may be healthy, but its log is too short to win an election. So this leader steps down for the peer,
-    /// which then sends it the entries, and transfers leadership to it (C11). Or the peer is healthy itself, but gets no
-    /// transfer because its quorum needs that voter.
+    /// which then sends it the entries, and transfers leadership to it (C11). Or the peer is healthy itself, but gets
+    /// no transfer because its quorum needs that voter.
     private func isCutOffFromSuccessors(_ view: LeaderView) -> Bool {
         let responding = view.peers.filter { $0.responds && view.membership.isVoter($0.member.id) }
         guard view.fitness.isHung || !view.faults.isDisjoint(with: [.halted, .quarantined]),
