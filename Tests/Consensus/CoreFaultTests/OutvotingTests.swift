@@ -164,6 +164,16 @@ struct OutvotingTests {
         #expect(bench.engine.leader == TestEngine.member(2))
     }
 
+    @Test("A node that ignores a restored leader follows its intact successor (M10)")
+    func successor() throws {
+        let bench = try Self.intact()
+        bench.reach(2, start: 2, logEnd: 2)
+        bench.hear()
+        #expect(bench.engine.leader == nil)
+        bench.hear(3, term: 3)
+        #expect(bench.engine.leader == TestEngine.member(3))
+    }
+
     /// Returns a node that node 2 has added again after its rollback. Node 3 has not reported since then.
     private static func addedAgain() throws -> DriverBench {
         let bench = try intact()
