@@ -197,6 +197,8 @@ extension ClusterCore {
         guard before.isVoter(newest.id), older.count > 1, isIntact(before) else { return }
         let copies = older.map { $0.disk.makeCopy(mark: $0.mark.stored) }
         guard copies.allSatisfy({ $0.image.membership?.members == before.members }) else { return }
+        // The copies would bring back a doubt about the only voter that can be elected.
+        guard let survivor = newest.disk.image.hardState?.member, !isDoubted(survivor, in: before) else { return }
         for (position, node) in older.enumerated() {
             let start = UInt64(position) * Self.second / 10
             world.after(start) { [unowned self] in if !areFaultsOver { crash(node, restartAfter: Self.second / 100) } }
