@@ -63,8 +63,10 @@ struct SurfaceOracle {
             guard claim.node.process?.driver?.engine.isRemoved != true else { return nil }
             let closed = "the gateway of node \(claim.node.id) stays closed"
             guard isServedElsewhere else { return Contradiction(what: "\(closed), but no other serves") }
-            // While nothing commits, a node with a full or hung disk still serves. It is unready all the same.
-            let hasDiskFault = claim.node.disk.isFull || claim.node.hungQueues.contains(.storage)
+            // While nothing commits, a node with a full or hung disk still serves. It is unready all the same, until
+            // its next retry finds space (rule D4).
+            let awaitsRetry = claim.node.process?.driver?.engine.logSpace.isFull == true
+            let hasDiskFault = claim.node.disk.isFull || awaitsRetry || claim.node.hungQueues.contains(.storage)
             guard claim.standing.serves, !hasDiskFault else { return nil }
             return Contradiction(what: "\(closed), but the node serves", grace: Self.openingDelay)
         }
