@@ -82,7 +82,8 @@ struct Comparison {
             // This is recorded only if it makes a member's digest count as independent, so that most scrubs append no
             // configuration.
             let confirmsSnapshot = members.contains { $0.copiedAt > audit.unanimousAt && $0.copiedAt < index }
-            if isUnanimous, confirmsSnapshot, !tally.hasPendingDigest, !audit.isUndecided {
+            // One digest alone confirms nothing.
+            if isUnanimous, tally.hashes.count > 1, confirmsSnapshot, !tally.hasPendingDigest, !audit.isUndecided {
                 audit.unanimousAt = index
             }
         } else if tally.isSplit, !tally.hasPendingDigest {

@@ -84,6 +84,16 @@ struct AuditPolicyTests {
         #expect(cluster.audit.isUndecided == (earlier != "aaa"))
     }
 
+    @Test("A sole voter does not confirm its own copy, and so cannot outvote a member that returns (H4)")
+    func soleVoter() throws {
+        var cluster = try AuditedCluster("vl")
+        cluster.copiedAt = [1: 1, 2: 2]
+        cluster.compare("x-")
+        #expect(cluster.audit.unanimousAt == .zero)
+        cluster.compare("xx")
+        #expect(cluster.audit.unanimousAt > .zero)
+    }
+
     @Test("No copy gets a voice while a quarantined learner is missing (H4)")
     func copyBesideQuarantine() throws {
         var cluster = try AuditedCluster("vvvl")
