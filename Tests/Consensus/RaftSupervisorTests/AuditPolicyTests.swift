@@ -84,7 +84,7 @@ struct AuditPolicyTests {
         #expect(cluster.audit.isUndecided == (earlier != "aaa"))
     }
 
-    @Test("A sole voter does not confirm its own copy, and so cannot outvote a member that returns (H4)")
+    @Test("A copy is confirmed only by at least two digests, also with a sole voter (H4)")
     func soleVoter() throws {
         var cluster = try AuditedCluster("vl")
         cluster.copiedAt = [1: 1, 2: 2]
