@@ -462,10 +462,10 @@ package final class Phases {
         guard let base = holders.map(\.disk.image.base.index).min(), !isQuorum(working, of: configurations[0]),
             working.allSatisfy({ $0.disk.image.membership?.audit.isQuarantined($0.id) == true })
         else { return false }
-        // A quarantined state may be right again, after a snapshot has replaced it. Only a comparison could show that,
-        // and it needs a commit (rule H4).
         // The state of a restored member is old, but correct.
         let restored = members.filter { $0.isRollbackPending && !hasDiverged($0) }
+        // A quarantined state may be right again, after a snapshot has replaced it. Only a comparison could show that,
+        // and it needs a commit (rule H4).
         let correct = (properties.correctMembers + restored).filter { node in !working.contains { $0 === node } }
         return !correct.isEmpty && correct.allSatisfy { $0.disk.image.last.index < base }
     }
