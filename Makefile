@@ -19,7 +19,7 @@ TREE := .build-prove/tree
 PROVE := -c release --traits default,TestBuild --package-path $(TREE) --scratch-path $(CURDIR)/.build-prove
 CHECK := .build-prove/release/raft-check
 # The programs that tests start, beside raftd and raftctl.
-TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService KeptDaemon StockDaemon
+TEST_PROGRAMS := CounterDaemon CounterExample FragileDaemon HTTPService KeptDaemon NotesExample StockDaemon
 # The traits that take long to build, separated by commas.
 HEAVY_TRAITS := TLS,Etcd,SQLite
 comma := ,
@@ -60,7 +60,7 @@ endif
 
 .PHONY: help run trace test test-all prove switches templates simulations sanitize-thread sanitize-address build-thread \
 	build-address fuzz fuzz-decoders generate sim seeds model soak large raft-check release-check test-system trace-cost budget \
-	cross-check build-bench bench lint docs release static install deb deps
+	cross-check bench lint docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -87,17 +87,18 @@ trace: deps ## Every day: show the trace of one put through etcd's API
 
 # TESTS are regular expressions for the names of tests, which then run even if they are slow. Only their targets are built,
 # and the programs only for the target that starts them.
-test: TESTED = $(if $(TESTS),$(shell scripts/find-tests.sh owners $(TESTS)))
+TESTED = $(if $(TESTS),$(shell scripts/find-tests.sh owners $(TESTS)))
+BUILD_TESTS = $(if $(TESTED),SWIFT_RAFT_ONLY="$(TESTED) $(TEST_PROGRAMS)") scripts/show-progress.sh 'Building the tests' env \
+	$(SWIFT) build $(if $(filter IntegrationTests,$(or $(TESTED),IntegrationTests)),--build-tests,--product swift-raftPackageTests)
 test: deps ## Every day: run the quick tests; TESTS=NAME runs some, quick or slow
-	@$(if $(TESTED),SWIFT_RAFT_ONLY="$(TESTED) $(TEST_PROGRAMS)") scripts/show-progress.sh 'Building the tests' env $(SWIFT) build \
-		$(TEST) $(if $(filter IntegrationTests,$(or $(TESTED),IntegrationTests)),--build-tests,--product swift-raftPackageTests)
+	@$(BUILD_TESTS) $(TEST)
 	@$(if $(TESTS),SWIFT_RAFT_SLOW=1) $(if $(filter ProofTests,$(TESTED)),SWIFT_RAFT_PROVE=1) \
 		scripts/run-tests.sh .build-test/debug $(TESTS)
 
 # Other traits rebuild the modules of this package, but not those of others.
 test-all: deps ## More tests: run the quick and the slow tests, with the traits TLS, Etcd and SQLite; TESTS=NAME runs some
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@scripts/show-progress.sh 'Building the tests' env $(SWIFT) build --build-tests $(DEBUG) --traits default,$(HEAVY_TRAITS)
+	@$(BUILD_TESTS) $(DEBUG) --traits default,$(HEAVY_TRAITS)
 	@SWIFT_RAFT_SLOW=1 scripts/run-tests.sh .build-test/debug $(TESTS)
 
 # The proofs that take longer, in release: all cases of randomised tests, seeds, mutations, the model checker, fuzzers, the budget;
@@ -205,10 +206,6 @@ trace-cost: deps ## Speed: measure the cost of tracing
 # Counts instructions and allocations of a proposal under valgrind, and compares them with scripts/budget.txt: minutes.
 budget: deps ## Speed: compare the cost of a write, and of calls of etcd's API, with scripts/budget.txt
 	@scripts/check-budget.sh
-
-# The build that `budget` needs for the paths of an embedded node.
-build-bench:
-	@scripts/show-progress.sh 'Building raft-bench' env $(SWIFT) build -c release --traits default --product raft-bench
 
 # Prints the standard table: an embedded node beside etcd's Raft library, for which it installs Go.
 # TABLE=durable is for real processes and disks: many minutes.

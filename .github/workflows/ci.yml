@@ -1,4 +1,4 @@
-# All steps for Linux are in .ci/run and `make prove`, so that they run in the same way on your computer.
+# All steps for Linux are in .ci/run and the Makefile, so that they run in the same way on your computer.
 name: CI
 
 on:
@@ -24,7 +24,7 @@ jobs:
       matrix:
         # The jobs for arm64 have not run yet.
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
-        command: [.ci/run, make prove]
+        command: [.ci/run, make test-all, make prove]
     container:
       image: swift:6.3-noble
       # Tests kill processes, which an init must reap. The thread sanitizer turns off address randomisation.

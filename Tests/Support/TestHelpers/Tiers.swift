@@ -11,6 +11,6 @@ private let runsSlowTests = isProving || ProcessInfo.processInfo.environment["SW
 extension Trait where Self == ConditionTrait {
     /// Marks a test that takes over a second in a debug build, or a suite of such tests.
     ///
-    /// `make test` and `swift test` skip it. `.ci/run` runs it, and so does `make test TESTS=NAME`.
+    /// `make test` and `swift test` skip it. `make test-all` runs it, and so does `make test TESTS=NAME`.
     public static var slow: Self { .enabled(if: runsSlowTests, "slow: set SWIFT_RAFT_SLOW=1") }
 }
